@@ -19,6 +19,7 @@ add_library(cli_objects OBJECT
     nodes.c
     password_file.c
     permits.c
+    print.c
     stderr.c
     supervisor/ipc.c
     supervisor/kill_timer.c

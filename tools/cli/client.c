@@ -9,9 +9,8 @@
 #include <unistd.h>
 
 #include "cli/exit_codes.h"
-#include "cli/messages.h"
-#include "cli/node_status.h"
 #include "cli/password_file.h"
+#include "cli/print.h"
 #include "cli/supervisor/signals.h"
 #include "common/clock.h"
 #include "common/redact.h"
@@ -26,7 +25,7 @@ static void log_line(void *context, int level, const char *line)
     (void)level;
     snprintf(text, sizeof text, "%s", line);
     redact_credentials(text); /* A URI may have been given as the key. */
-    message_log(args, "%s", text);
+    print_log(args, "%s", text);
 }
 
 static int create_handle(struct client *client, bool read_only)
@@ -69,7 +68,7 @@ static int start_password_reload(struct client *client)
     client->password_file = password_file_watch(client->args, client->handle);
     if (client->password_file)
         return CLI_CONTINUE;
-    message_print_always("cannot watch the password file: %s", strerror(errno));
+    print_always("cannot watch the password file: %s", strerror(errno));
     return CLI_INTERNAL;
 }
 
@@ -92,7 +91,7 @@ static int open_client(struct client *client, const struct cli_args *args, bool 
     status = exit_status_for(client->args, rc);
     reason = client->error.message;
     if (status == CLI_USAGE || !args->quiet)
-        message_print_always("%s", reason[0] ? reason : redlock_strerror(rc));
+        print_always("%s", reason[0] ? reason : redlock_strerror(rc));
     return status;
 }
 
@@ -125,7 +124,7 @@ int client_run(const struct cli_args *args,
     int status;
 
     if (self_pipe_open(&events) != 0) {
-        message_print(args, "out of file descriptors");
+        print_message(args, "out of file descriptors");
         return CLI_INTERNAL;
     }
     signals_save(&signals);
@@ -284,13 +283,18 @@ int client_lacks_quorum(int rc)
     return rc == REDLOCK_NO_QUORUM || rc == REDLOCK_QUARANTINED || rc == REDLOCK_ERR_AUTH;
 }
 
+bool client_is_denial(redlock_refusal refusal)
+{
+    return refusal == REDLOCK_REFUSAL_DENIED_COMMAND || refusal == REDLOCK_REFUSAL_DENIED_KEY;
+}
+
 bool client_lacks_permission(const struct client *client)
 {
     size_t denied = 0;
 
     for (size_t i = 0; i < client->node_count; i++)
         denied += client->results[i].vote == REDLOCK_VOTE_ERROR &&
-                  node_status_is_denial(client->results[i].refusal);
+                  client_is_denial(client->results[i].refusal);
     return client->node_count - denied < client->quorum;
 }
 

@@ -85,6 +85,9 @@ int client_sleep(const struct self_pipe *events, int64_t until_ns);
 /* Return 1 if the result means that too few nodes could vote, for any reason. */
 int client_lacks_quorum(int rc);
 
+/* Return true if an ACL rule has caused a node's refusal. */
+bool client_is_denial(redlock_refusal refusal);
+
 /* Return true if ACL rules have denied the latest operation on too many nodes for a quorum. */
 bool client_lacks_permission(const struct client *client);
 

@@ -4,7 +4,6 @@
 
 #include <errno.h>
 #include <inttypes.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,7 +11,7 @@
 
 #include "cli/exit_codes.h"
 #include "cli/node_status.h"
-#include "cli/stderr.h"
+#include "cli/print.h"
 #include "common/duration.h"
 
 #define FAILURES_LEN 160
@@ -83,56 +82,13 @@ const char *message_state_name(redlock_lock_state state)
     return "unknown";
 }
 
-/* Report the number of dropped lines, if any. Return -1 if standard error is still full. */
-static int report_dropped(int may_wait)
-{
-    int64_t lines = stderr_dropped_lines();
-    char text[80];
-    int length;
-
-    if (lines == 0)
-        return 0;
-    length = snprintf(text, sizeof text,
-                      "redlock: standard error was full: %" PRId64 " lines dropped\n", lines);
-    return stderr_write_line(text, (size_t)length, may_wait);
-}
-
-/* Print a line with one write, so that the output of several processes does not interleave. */
-static void print_line(int may_wait, const char *format, va_list list)
-    __attribute__((format(printf, 2, 0)));
-
-static void print_line(int may_wait, const char *format, va_list list)
-{
-    char *text = NULL;
-    size_t size = 0;
-    FILE *stream = open_memstream(&text, &size);
-
-    if (!stream)
-        return;
-    fputs("redlock: ", stream);
-    vfprintf(stream, format, list);
-    putc('\n', stream);
-    if (fclose(stream) == 0 && report_dropped(may_wait) == 0)
-        stderr_write_line(text, size, may_wait);
-    free(text);
-}
-
-void message_print_always(const char *format, ...)
-{
-    va_list list;
-
-    va_start(list, format);
-    print_line(1, format, list);
-    va_end(list);
-}
-
 void message_output_failed(const struct cli_args *args, const char *more)
 {
     const char *reason = strerror(errno);
 
     if (!args->quiet)
-        message_print_always("cannot write to standard output: %s%s%s", reason, more ? ": " : "",
-                             more ? more : "");
+        print_always("cannot write to standard output: %s%s%s", reason, more ? ": " : "",
+                     more ? more : "");
 }
 
 int message_print_json(const struct cli_args *args, json_t *json, int status)
@@ -141,39 +97,6 @@ int message_print_json(const struct cli_args *args, json_t *json, int status)
         return status;
     message_output_failed(args, NULL);
     return CLI_INTERNAL;
-}
-
-void message_print(const struct cli_args *args, const char *format, ...)
-{
-    va_list list;
-
-    if (args->quiet || args->json)
-        return;
-    va_start(list, format);
-    print_line(1, format, list);
-    va_end(list);
-}
-
-void message_log(const struct cli_args *args, const char *format, ...)
-{
-    va_list list;
-
-    if (args->quiet || !args->verbose)
-        return;
-    va_start(list, format);
-    print_line(0, format, list);
-    va_end(list);
-}
-
-void message_verbose(const struct cli_args *args, const char *format, ...)
-{
-    va_list list;
-
-    if (args->quiet || !args->verbose)
-        return;
-    va_start(list, format);
-    print_line(1, format, list);
-    va_end(list);
 }
 
 /* ---- nodes --------------------------------------------------------------- */
@@ -227,11 +150,11 @@ static void print_nodes(const struct client *client)
         if (result->address[0] == '\0')
             continue;
         if (result->elapsed_us >= 0)
-            message_print_always("  %s: %s (%" PRId64 ".%03" PRId64 " ms)", result->address,
-                                 describe_result(result, text), result->elapsed_us / 1000,
-                                 result->elapsed_us % 1000);
+            print_always("  %s: %s (%" PRId64 ".%03" PRId64 " ms)", result->address,
+                         describe_result(result, text), result->elapsed_us / 1000,
+                         result->elapsed_us % 1000);
         else
-            message_print_always("  %s: %s", result->address, describe_result(result, text));
+            print_always("  %s: %s", result->address, describe_result(result, text));
     }
 }
 
@@ -251,7 +174,7 @@ void message_unsuitable_nodes(const struct client *client)
         const redlock_node_health *node = &health.nodes[i];
 
         if (node_status_is_unsuitable(node))
-            message_print(
+            print_message(
                 client->args, "warning: %s cannot vote: %s", node->peer,
                 format_escape(node->eligibility_text, strlen(node->eligibility_text), text));
     }
@@ -324,24 +247,24 @@ static void report_conflict(const struct client *client, const char *key)
     else if (client->conflict.state == REDLOCK_LOCK_HELD)
         message_format_lock(client, &client->conflict, held);
     if (client->conflict.state == REDLOCK_LOCK_UNKNOWN && client->conflict.votes > 0) {
-        message_print_always("%s may be held, but too few nodes can confirm an owner", key);
+        print_always("%s may be held, but too few nodes can confirm an owner", key);
         print_nodes(client);
         return;
     }
     if (client->nested)
-        message_print(args, "an outer 'redlock run' already holds %s; waiting would deadlock", key);
+        print_message(args, "an outer 'redlock run' already holds %s; waiting would deadlock", key);
     else if (client->conflict.state == REDLOCK_LOCK_FREE && client->conflict.votes > 0)
-        message_print(args,
+        print_message(args,
                       "%s is blocked by other clients, but none of them has a quorum; see 'redlock "
                       "show -v KEY'",
                       key);
     else if (args->busy_status == CLI_OK && !args->verbose)
         return;
     else if (args->wait_ms > 0)
-        message_print(args, "after %s, %s is still %s", duration_text(args->wait_ms, wait), key,
+        print_message(args, "after %s, %s is still %s", duration_text(args->wait_ms, wait), key,
                       held);
     else
-        message_print(args, "%s is %s", key, held);
+        print_message(args, "%s is %s", key, held);
     message_votes(client);
 }
 
@@ -383,18 +306,18 @@ static void report_no_quorum(const struct client *client, const char *key)
     int64_t ms;
 
     if (client->node_count == 1) {
-        message_print_always("cannot %s %s: %s", verb, key,
-                             message_format_failure(&client->results[0], reason));
+        print_always("cannot %s %s: %s", verb, key,
+                     message_format_failure(&client->results[0], reason));
     } else {
-        message_print_always("no quorum for %s: it needs %zu of %zu nodes%s", key, quorum,
-                             client->node_count, count_failures(client, failures));
+        print_always("no quorum for %s: it needs %zu of %zu nodes%s", key, quorum,
+                     client->node_count, count_failures(client, failures));
         print_nodes(client);
     }
     node_status_read(client, &health);
     ms = ineligible > 0 ? node_status_wait_ms(&health, quorum) : -1;
     if (ms > 0)
-        message_print_always("%s can vote in %s", client->node_count == 1 ? "the node" : "a quorum",
-                             duration_text(ms, left));
+        print_always("%s can vote in %s", client->node_count == 1 ? "the node" : "a quorum",
+                     duration_text(ms, left));
 }
 
 /* Return true if the command's key is the name of a semaphore, of which it wants any permit. */
@@ -406,15 +329,15 @@ static bool takes_permit(const struct client *client)
 static void report_misconfigured(const struct client *client, const char *key)
 {
     if (client->key_problem != NULL && takes_permit(client))
-        message_print(client->args,
+        print_message(client->args,
                       "a permit of %s %s. Choose another name, or find the permit with 'redlock "
                       "show --limit'",
                       key, client->key_problem);
     else if (client->key_problem != NULL)
-        message_print(client->args, "the key %s %s. Choose another key, or a --prefix", key,
+        print_message(client->args, "the key %s %s. Choose another key, or a --prefix", key,
                       client->key_problem);
     else
-        message_print(client->args, "%s: %s", key, redlock_strerror(REDLOCK_ERR_MISCONFIGURED));
+        print_message(client->args, "%s: %s", key, redlock_strerror(REDLOCK_ERR_MISCONFIGURED));
     report_nodes(client);
 }
 
@@ -429,7 +352,7 @@ static void report_library_error(const struct client *client, const char *key, i
     char text[FORMAT_QUOTED_LEN];
 
     if (!client->args->quiet || exit_status_for(client->args, rc) == CLI_USAGE)
-        message_print_always("%s: %s", key, format_escape(reason, strlen(reason), text));
+        print_always("%s: %s", key, format_escape(reason, strlen(reason), text));
 }
 
 const char *message_auth_failed(const struct client *client)
@@ -445,8 +368,8 @@ const char *message_auth_failed(const struct client *client)
         if (refusal == REDLOCK_REFUSAL_NONE)
             refusal = node->refusal;
         if (!node_status_is_refused_login(refusal))
-            denied |= node_status_is_denial(refusal) ||
-                      node->eligibility == REDLOCK_ELIGIBILITY_UNREADABLE;
+            denied |=
+                client_is_denial(refusal) || node->eligibility == REDLOCK_ELIGIBILITY_UNREADABLE;
         else if (node->sentinels > 0 && node->sentinels_answering == 0)
             sentinel_login = true;
         else
@@ -480,22 +403,22 @@ void message_failure(const struct client *client, int rc)
         report_no_quorum(client, key);
         break;
     case REDLOCK_ERR_AUTH:
-        message_print_always("%s: %s", key, message_auth_failed(client));
+        print_always("%s: %s", key, message_auth_failed(client));
         print_nodes(client);
         break;
     case REDLOCK_EXPIRED:
         if (args->command == COMMAND_EXTEND || args->command == COMMAND_RELEASE)
-            message_print(args,
+            print_message(args,
                           "the nodes do not have the lock %s: it expired, it was released, a node "
                           "restarted or failed over, or the ticket is for another key",
                           key);
         else
-            message_print(args, "the TTL of %s, %s, expired before a quorum replied; raise --ttl",
+            print_message(args, "the TTL of %s, %s, expired before a quorum replied; raise --ttl",
                           key, duration_text(args->ttl_ms, ttl));
         report_nodes(client);
         break;
     case REDLOCK_LOST:
-        message_print(args, "the lock %s is lost: the key was deleted or has another owner", key);
+        print_message(args, "the lock %s is lost: the key was deleted or has another owner", key);
         report_nodes(client);
         break;
     case REDLOCK_ERR_MISCONFIGURED:
@@ -518,15 +441,15 @@ void message_list_failure(const struct client *client, int rc)
     char failures[FAILURES_LEN];
 
     if (rc == REDLOCK_ERR_AUTH) {
-        message_print_always("%s: %s", summary, message_auth_failed(client));
+        print_always("%s: %s", summary, message_auth_failed(client));
     } else if (rc == REDLOCK_ERR_MISCONFIGURED) {
-        message_print_always("%s: %s", summary, redlock_strerror(rc));
+        print_always("%s: %s", summary, redlock_strerror(rc));
     } else if (client->node_count > 1 && (rc == REDLOCK_NO_QUORUM || rc == REDLOCK_QUARANTINED)) {
         /* The library's message would shorten the reasons of many nodes. */
-        message_print_always("%s: it needs %zu of %zu nodes%s", summary, client->quorum,
-                             client->node_count, count_failures(client, failures));
+        print_always("%s: it needs %zu of %zu nodes%s", summary, client->quorum, client->node_count,
+                     count_failures(client, failures));
     } else {
-        message_print_always("%s: %s", summary, client->error.message);
+        print_always("%s: %s", summary, client->error.message);
         return;
     }
     print_nodes(client);

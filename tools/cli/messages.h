@@ -12,21 +12,6 @@
 /* Return the message for REDLOCK_ERR_AUTH, which names the credentials or permissions to check. */
 const char *message_auth_failed(const struct client *client);
 
-/* Print "redlock: " and a line, unless --quiet or --json is set. */
-void message_print(const struct cli_args *args, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
-
-/* Print a line if --verbose is set. */
-void message_verbose(const struct cli_args *args, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
-
-/* Print a line if --verbose is set, without waiting for a full standard error. */
-void message_log(const struct cli_args *args, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
-
-/* Print a line regardless of the options. */
-void message_print_always(const char *format, ...) __attribute__((format(printf, 1, 2)));
-
 /* Report errno after a failed write to standard output. `more` is a consequence, or NULL. */
 void message_output_failed(const struct cli_args *args, const char *more);
 

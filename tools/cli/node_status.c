@@ -1,4 +1,4 @@
-/* Summaries and output of redlock_health(). This module sends no requests. */
+/* Summaries and output of redlock_health(). */
 #include "cli/node_status.h"
 
 #include <inttypes.h>
@@ -78,11 +78,6 @@ int64_t node_status_wait_ms(const struct node_status *health, size_t quorum)
             min_ms = ms;
     }
     return min_ms;
-}
-
-bool node_status_is_denial(redlock_refusal refusal)
-{
-    return refusal == REDLOCK_REFUSAL_DENIED_COMMAND || refusal == REDLOCK_REFUSAL_DENIED_KEY;
 }
 
 bool node_status_is_refused_login(redlock_refusal refusal)

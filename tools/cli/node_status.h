@@ -27,9 +27,6 @@ size_t node_status_count_voters(const struct node_status *health);
 /* Return the milliseconds until `quorum` connected nodes can vote, or -1 if waiting cannot help. */
 int64_t node_status_wait_ms(const struct node_status *health, size_t quorum);
 
-/* Return true if an ACL rule has caused a node's refusal. */
-bool node_status_is_denial(redlock_refusal refusal);
-
 /* Return true if a node has rejected the credentials, or requires some. */
 bool node_status_is_refused_login(redlock_refusal refusal);
 

@@ -17,6 +17,7 @@
 #include "cli/node_status.h"
 #include "cli/password_file.h"
 #include "cli/permits.h"
+#include "cli/print.h"
 #include "cli/supervisor/signals.h"
 #include "common/clock.h"
 #include "common/duration.h"
@@ -143,12 +144,12 @@ static void report_owner(const struct client *client, const redlock_inspection *
 
     format_quote(client->key, key);
     if (found->state == REDLOCK_LOCK_HELD && client->args->limit > 0)
-        message_print(client->args, "waiting for %s: every permit is in use", key);
+        print_message(client->args, "waiting for %s: every permit is in use", key);
     else if (found->state == REDLOCK_LOCK_HELD)
-        message_print(client->args, "waiting for %s: %s", key,
+        print_message(client->args, "waiting for %s: %s", key,
                       message_format_lock(client, found, held));
     else
-        message_print(client->args, "waiting for %s: other clients are competing for it", key);
+        print_message(client->args, "waiting for %s: other clients are competing for it", key);
 }
 
 /* Print the nodes that failed. The votes of the other nodes are cleared in `results`. */
@@ -159,7 +160,7 @@ static void report_outage(const struct client *client, redlock_node_result *resu
 
     format_quote(client->key, key);
     if (client->node_count == 1) {
-        message_print(client->args, "waiting for %s: %s", key,
+        print_message(client->args, "waiting for %s: %s", key,
                       message_format_failure(&results[0], failure));
         return;
     }
@@ -171,7 +172,7 @@ static void report_outage(const struct client *client, redlock_node_result *resu
         lacking = "can vote";
     else if (message_count_votes(results, client->node_count, REDLOCK_VOTE_ERROR) > 0)
         lacking = "grant locks";
-    message_print(client->args, "waiting for %s: too few nodes %s (%s)", key, lacking, summary);
+    print_message(client->args, "waiting for %s: too few nodes %s (%s)", key, lacking, summary);
 }
 
 static void report_waiting(const struct client *client, const redlock_inspection *found,
@@ -396,7 +397,7 @@ static void announce_quarantine(const struct client *client, int64_t wait_ms)
     char left[DURATION_TEXT_LEN];
     json_t *json;
 
-    message_print(client->args, "waiting %s for quarantined nodes; pass --wait 0 to fail instead",
+    print_message(client->args, "waiting %s for quarantined nodes; pass --wait 0 to fail instead",
                   duration_text(wait_ms, left));
     if (client->args->json && !client->args->quiet) {
         json = json_object();

@@ -16,6 +16,7 @@
 #include "cli/cmd/doctor_rules.h"
 #include "cli/exit_codes.h"
 #include "cli/messages.h"
+#include "cli/print.h"
 #include "common/clock.h"
 #include "common/duration.h"
 
@@ -601,7 +602,7 @@ static int report_findings(const struct doctor_data *data)
     int status;
 
     if (!findings) {
-        message_print(data->args, "out of memory");
+        print_message(data->args, "out of memory");
         return CLI_INTERNAL;
     }
     doctor_evaluate(data, findings);

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "cli/exit_codes.h"
-#include "cli/messages.h"
+#include "cli/print.h"
 #include "common/clock.h"
 #include "common/duration.h"
 
@@ -20,7 +20,7 @@ int probe_begin(struct probe *probe, struct client *client)
     probe->signal_number = 0;
     snprintf(probe->key_prefix, sizeof probe->key_prefix, "redlock-doctor-");
     if (self_pipe_open(&probe->events) != 0) {
-        message_print(client->args, "out of file descriptors");
+        print_message(client->args, "out of file descriptors");
         return CLI_INTERNAL;
     }
     signals_save(&probe->signals);
@@ -89,11 +89,11 @@ bool probe_sample(struct probe *probe)
     rc = probe_acquire(probe, key, &options, results, &lock);
     if (rc == REDLOCK_OK) {
         if (isatty(STDERR_FILENO))
-            message_print(args, "sampling the nodes' clocks for %s",
+            print_message(args, "sampling the nodes' clocks for %s",
                           duration_text(args->sample_ms, duration));
         probe_sleep(probe, args->sample_ms);
     } else if (probe->signal_number == 0) {
-        message_print(args, "cannot acquire the lock needed for sampling clocks: %s",
+        print_message(args, "cannot acquire the lock needed for sampling clocks: %s",
                       redlock_strerror(rc));
     }
     redlock_release(lock, NULL);

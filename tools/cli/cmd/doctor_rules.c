@@ -383,7 +383,7 @@ static const char *remedy_for_connection(const redlock_node_health *node)
 
     if (lacks_sentinels && node_status_is_refused_login(node->refusal))
         return "check sentinel_user and sentinel_password in the URI, and --sentinel-password-file";
-    if (lacks_sentinels && !node_status_is_denial(node->refusal))
+    if (lacks_sentinels && !client_is_denial(node->refusal))
         return "check the Sentinels' addresses and the service name in the URI";
     if (remedy_for(node->refusal) != NULL)
         return remedy_for(node->refusal);

@@ -4,6 +4,7 @@
 #include "cli/cmd/commands.h"
 #include "cli/exit_codes.h"
 #include "cli/messages.h"
+#include "cli/print.h"
 #include "common/duration.h"
 #include "redlock_admin.h"
 
@@ -87,7 +88,7 @@ static int list_as_table(struct client *client)
     if (rc != REDLOCK_OK)
         message_list_failure(client, rc);
     else if (failures[0])
-        message_print(client->args, "warning: some nodes were not scanned or cannot vote: %s",
+        print_message(client->args, "warning: some nodes were not scanned or cannot vote: %s",
                       failures);
     return exit_status_for(client->args, rc);
 }

@@ -13,6 +13,7 @@
 
 #include "cli/exit_codes.h"
 #include "cli/messages.h"
+#include "cli/print.h"
 #include "cli/supervisor/signals.h"
 #include "cli/wait.h"
 #include "common/clock.h"
@@ -107,8 +108,8 @@ static void report_grant(const struct client *client, const char *action, const 
 {
     char key[FORMAT_QUOTED_LEN], left[DURATION_TEXT_LEN];
 
-    message_verbose(client->args, "%s %s, valid for %s", format_quote(client->key, key), action,
-                    duration_text(grant->validity_ms, left));
+    print_verbose(client->args, "%s %s, valid for %s", format_quote(client->key, key), action,
+                  duration_text(grant->validity_ms, left));
     message_votes(client);
 }
 
@@ -138,7 +139,7 @@ static int print_tickets(struct client *client, redlock_lock **locks, struct gra
     }
     if (clock_now_ns() < deadline_ns)
         return CLI_OK;
-    message_print(client->args, "the lock expired while its ticket was printed; raise --ttl");
+    print_message(client->args, "the lock expired while its ticket was printed; raise --ttl");
     return CLI_LOST;
 }
 
@@ -168,7 +169,7 @@ int command_acquire(const struct cli_args *args)
     int signal_number = 0, rc, status;
 
     if (self_pipe_open(&events) != 0) {
-        message_print(args, "out of file descriptors");
+        print_message(args, "out of file descriptors");
         return CLI_INTERNAL;
     }
     signals_save(&signals);
@@ -205,8 +206,8 @@ static int extend_lock(struct client *client, const char *ticket)
     int rc;
 
     if (redlock_owner_label(ticket)) {
-        message_print_always("extend needs the ticket that acquire printed, not the lock's value; "
-                             "'redlock run' renews its own lock");
+        print_always("extend needs the ticket that acquire printed, not the lock's value; "
+                     "'redlock run' renews its own lock");
         return CLI_USAGE;
     }
     rc = import_lock(client, ticket, &lock);
@@ -259,11 +260,11 @@ static void warn_about_owner(const char *key, const redlock_inspection *found)
 
     message_format_owner(found->owner, owner);
     if (found->remaining_ms >= 0)
-        message_print_always("warning: released %s, but its owner %s may keep running until its "
-                             "deadline, in about %s",
-                             key, owner, duration_text(found->remaining_ms, left));
+        print_always("warning: released %s, but its owner %s may keep running until its "
+                     "deadline, in about %s",
+                     key, owner, duration_text(found->remaining_ms, left));
     else
-        message_print_always("warning: released %s, but its owner %s may keep running", key, owner);
+        print_always("warning: released %s, but its owner %s may keep running", key, owner);
 }
 
 /* Report a value that outlasted a forced release, such as another part of a split vote. */
@@ -274,7 +275,7 @@ static void report_next_owner(const struct client *client, const char *key)
 
     if (redlock_inspect(client->handle, client->key, 0, &found, NULL, 0, NULL) == REDLOCK_OK &&
         found.votes > 0)
-        message_print(client->args, "%s is now %s", key, message_format_lock(client, &found, held));
+        print_message(client->args, "%s is now %s", key, message_format_lock(client, &found, held));
 }
 
 /* Explain why a forced release refused the key, and return the exit status. */
@@ -289,7 +290,7 @@ static int report_refused_key(struct client *client, const char *key)
     client->key_problem = found.votes == 0 ? CLIENT_NOT_A_LOCK : "is not a libredlock lock";
     if (found.votes == 0 || client->args->json) /* Only a string can be released by its value. */
         return command_fail(client, REDLOCK_ERR_MISCONFIGURED);
-    message_print(
+    print_message(
         client->args, "%s is not a libredlock lock and was not deleted%s", key,
         found.owner[0]
             ? ". For another library's lock, pass its value: redlock release --force KEY VALUE"
@@ -317,9 +318,9 @@ static int force_release(struct client *client, const char *value)
     if (args->json || (rc != REDLOCK_EXPIRED && rc != REDLOCK_BUSY))
         return report_release(client, rc);
     if (rc == REDLOCK_EXPIRED)
-        message_print(args, "%s is not locked", key);
+        print_message(args, "%s is not locked", key);
     else
-        message_print(
+        print_message(
             args, "%s was not released, because it has another value; see 'redlock show KEY'", key);
     return exit_status_for(client->args, rc);
 }

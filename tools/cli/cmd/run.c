@@ -19,8 +19,8 @@
 #include "cli/cmd/commands.h"
 #include "cli/exit_codes.h"
 #include "cli/messages.h"
-#include "cli/node_status.h"
 #include "cli/permits.h"
+#include "cli/print.h"
 #include "cli/supervisor/signals.h"
 #include "cli/supervisor/supervise.h"
 #include "cli/supervisor/watchdog.h"
@@ -54,7 +54,7 @@ static int start_watchdog(struct supervisor *supervisor, const struct cli_args *
         supervisor->watchdog_failed = 1;
     signals_unblock(&old);
     if (supervisor->watchdog_failed || pthread_mutex_init(&supervisor->mutex, NULL) != 0) {
-        message_print(args, "cannot start the watchdog: %s", strerror(errno));
+        print_message(args, "cannot start the watchdog: %s", strerror(errno));
         return CLI_INTERNAL;
     }
     signals_start_reaping(supervisor->watchdog);
@@ -86,9 +86,9 @@ static void report_acquired(struct supervisor *supervisor, size_t i)
         message_add_nodes(&json, client->results, client->node_count);
         format_print_json(json, STDERR_FILENO);
     }
-    message_verbose(supervisor->args, "%s acquired, valid for %s",
-                    format_quote(supervisor->client->key, key),
-                    duration_text(redlock_remaining_ms(supervisor->locks[i]), left));
+    print_verbose(supervisor->args, "%s acquired, valid for %s",
+                  format_quote(supervisor->client->key, key),
+                  duration_text(redlock_remaining_ms(supervisor->locks[i]), left));
     message_votes(client);
 }
 
@@ -113,7 +113,7 @@ static int report_failure(struct supervisor *supervisor, int rc)
 /* Return true if the node lacks a command or denies it, which no retry will change. */
 static bool rejects_command(const redlock_node_result *node)
 {
-    return node_status_is_denial(node->refusal) || node->refusal == REDLOCK_REFUSAL_UNKNOWN_COMMAND;
+    return client_is_denial(node->refusal) || node->refusal == REDLOCK_REFUSAL_UNKNOWN_COMMAND;
 }
 
 /* Return a sentence to append to a refused renewal, or "" if no command is missing. */
@@ -142,7 +142,7 @@ static int await_renewal(const struct supervisor *supervisor, size_t i, int rc)
     if (rc == REDLOCK_OK ||
         message_count_votes(client->results, client->node_count, REDLOCK_VOTE_ERROR) == 0)
         return REDLOCK_OK; /* Renewal retries after a timeout. */
-    message_print(client->args,
+    print_message(client->args,
                   "the command was not started, because the nodes refuse to renew the lock%s",
                   find_renewal_remedy(client));
     return rc;
@@ -206,7 +206,7 @@ static void report_not_released(const struct supervisor *supervisor, const char 
     char reason[SUPERVISE_REASON_LEN], ttl[DURATION_TEXT_LEN];
 
     message_summarize_nodes(client->results, client->node_count, reason, sizeof reason);
-    message_print(supervisor->args,
+    print_message(supervisor->args,
                   "%s could not be released, and may stay held for its TTL, %s (%s)", key,
                   duration_text(supervisor->args->ttl_ms, ttl), reason);
 }
@@ -232,7 +232,7 @@ static void report_release(struct supervisor *supervisor, size_t i, int rc)
     if ((rc == REDLOCK_LOST || rc == REDLOCK_EXPIRED) && supervisor->ended &&
         !supervisor->lock_ended) {
         supervisor->lock_ended = 1;
-        message_print(
+        print_message(
             supervisor->args,
             "the lock %s was lost before it was released; the command may have overlapped "
             "with another owner",
@@ -241,10 +241,9 @@ static void report_release(struct supervisor *supervisor, size_t i, int rc)
         report_not_released(supervisor, key);
     }
     if (rc == REDLOCK_OK)
-        message_verbose(supervisor->args, "%s released", key);
+        print_verbose(supervisor->args, "%s released", key);
     else
-        message_verbose(supervisor->args, "the release of %s failed: %s", key,
-                        redlock_strerror(rc));
+        print_verbose(supervisor->args, "the release of %s failed: %s", key, redlock_strerror(rc));
     message_votes(supervisor->client);
 }
 

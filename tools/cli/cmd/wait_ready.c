@@ -16,6 +16,7 @@
 #include "cli/exit_codes.h"
 #include "cli/messages.h"
 #include "cli/node_status.h"
+#include "cli/print.h"
 #include "common/clock.h"
 #include "common/duration.h"
 #include "redlock_admin.h"
@@ -77,7 +78,7 @@ static int64_t restore_ms(const struct readiness *readiness)
 static bool has_replied(const redlock_node_result *result)
 {
     if (result->vote == REDLOCK_VOTE_ERROR)
-        return node_status_is_denial(result->refusal);
+        return client_is_denial(result->refusal);
     return result->vote != REDLOCK_VOTE_DOWN && result->vote != REDLOCK_VOTE_TIMEOUT;
 }
 
@@ -126,7 +127,7 @@ static void print_obstacle(const struct readiness *readiness, size_t i, const ch
     const char *reason = describe_obstacle(readiness, i);
     char text[FORMAT_QUOTED_LEN];
 
-    message_print(readiness->client->args, "%s%s: %s", prefix, readiness->health.nodes[i].peer,
+    print_message(readiness->client->args, "%s%s: %s", prefix, readiness->health.nodes[i].peer,
                   format_escape(reason, strlen(reason), text));
 }
 
@@ -274,7 +275,7 @@ static int check_settings(const struct readiness *readiness)
 
     for (size_t i = 0; i < client->node_count; i++)
         if (readiness->obstacles[i] == OBSTACLE_NO_GRANT &&
-            node_status_is_denial(client->results[i].refusal))
+            client_is_denial(client->results[i].refusal))
             return REDLOCK_ERR_AUTH;
     return client_find_wrong_setting(client, client->results);
 }
@@ -322,7 +323,7 @@ static int poll_nodes(struct readiness *readiness)
             print_obstacle(readiness, i, "waiting for ");
     if (granted && all_ready(readiness) && readiness->end_ns == CLOCK_NEVER) {
         readiness->end_ns = clock_now_ns() + clock_ms_to_ns(restore_ms(readiness));
-        message_print(client->args,
+        print_message(client->args,
                       "all nodes grant locks and have the same ones; waiting %s for owners to "
                       "confirm their keys",
                       duration_text(restore_ms(readiness), wait));
@@ -416,7 +417,7 @@ static int run_wait_ready(struct client *client, const struct self_pipe *events)
     if (client->args->json)
         return print_json(&readiness, rc, status);
     if (rc != REDLOCK_OK)
-        message_print(client->args, "%s", describe_result(&readiness, rc));
+        print_message(client->args, "%s", describe_result(&readiness, rc));
     else if (!client->args->quiet)
         puts(describe_result(&readiness, rc));
     for (size_t i = 0; i < client->node_count; i++)

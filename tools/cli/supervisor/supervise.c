@@ -20,6 +20,7 @@
 #include "cli/exit_codes.h"
 #include "cli/messages.h"
 #include "cli/permits.h"
+#include "cli/print.h"
 #include "cli/stderr.h"
 #include "cli/supervisor/ipc.h"
 #include "common/clock.h"
@@ -181,8 +182,8 @@ static void report_spare_nodes(struct supervisor *supervisor, size_t i)
         return;
     supervisor->spare_nodes[i] = spare;
     print_event(supervisor, "spare_nodes", "spare_nodes", spare);
-    message_verbose(supervisor->args, "%s has %d spare node%s", quoted_key(supervisor, key), spare,
-                    spare == 1 ? "" : "s");
+    print_verbose(supervisor->args, "%s has %d spare node%s", quoted_key(supervisor, key), spare,
+                  spare == 1 ? "" : "s");
 }
 
 static void print_loss_event(const struct supervisor *supervisor, size_t i)
@@ -210,13 +211,13 @@ static void report_termination(struct supervisor *supervisor, const char *action
     format_quote(args->keys[i], key);
     get_reason(supervisor, i, reason);
     if (supervisor->lock_ended)
-        message_print(args, "%s the command: it is still running after SIGTERM", action);
+        print_message(args, "%s the command: it is still running after SIGTERM", action);
     else if (redlock_loss(supervisor->locks[i], &loss) != REDLOCK_OK)
-        message_print(args, "%s the command: %s", action, loss.message);
+        print_message(args, "%s the command: %s", action, loss.message);
     else if (deadline_ns == supervisor->hold_until_ns)
-        message_print(args, "%s the command: %s reached --max-hold", action, key);
+        print_message(args, "%s the command: %s reached --max-hold", action, key);
     else
-        message_print(args, "%s the command: the lock %s was not renewed in time%s%s%s", action,
+        print_message(args, "%s the command: the lock %s was not renewed in time%s%s%s", action,
                       key, reason[0] ? " (" : "", reason, reason[0] ? ")" : "");
     supervisor->lock_ended = 1;
 }
@@ -224,7 +225,7 @@ static void report_termination(struct supervisor *supervisor, const char *action
 static void report_refusal(const struct supervisor *supervisor, pid_t pid)
 {
     print_event(supervisor, "refused", "pid", pid);
-    message_print(supervisor->args,
+    print_message(supervisor->args,
                   "not permitted to signal process %ld, which keeps running even if the lock ends. "
                   "Stop it as its own user, and start redlock as that user next time",
                   (long)pid);
@@ -262,7 +263,7 @@ static void on_stopped(struct supervisor *supervisor, int number)
     if (supervisor->terminal.fd < 0) /* no shell could resume this process, so keep renewing */
         return;
     terminal_take(&supervisor->terminal, 0);
-    message_print(supervisor->args,
+    print_message(supervisor->args,
                   "stopped: the lock %s is not being renewed, the command will be terminated in %s",
                   quoted_key(supervisor, key), duration_text(command_left_ms(supervisor), left));
     signals_stop(number, whole_group);
@@ -301,21 +302,21 @@ static void handle_lock_event(struct supervisor *supervisor, const struct event 
     case EVENT_RENEWED:
         kill_timer_update(&supervisor->backup, event->deadline_ns, clock_now_ns());
         print_event(supervisor, "renewed", "deadline_ns", event->deadline_ns);
-        message_verbose(supervisor->args, "%s renewed", quoted_key(supervisor, key));
+        print_verbose(supervisor->args, "%s renewed", quoted_key(supervisor, key));
         report_spare_nodes(supervisor, i);
         break;
     case EVENT_SHORTENED:
         kill_timer_update(&supervisor->backup, event->deadline_ns, clock_now_ns());
         print_event(supervisor, "shortened", "deadline_ns", event->deadline_ns);
-        message_verbose(supervisor->args, "the deadline of %s moved earlier; renewing now",
-                        quoted_key(supervisor, key));
+        print_verbose(supervisor->args, "the deadline of %s moved earlier; renewing now",
+                      quoted_key(supervisor, key));
         break;
     case EVENT_FAILING:
         get_reason(supervisor, i, reason);
         print_event(supervisor, "renewal_failing", "remaining_ms",
                     redlock_remaining_ms(supervisor->locks[i]));
-        message_verbose(supervisor->args, "%s could not be renewed, trying again (%s)",
-                        quoted_key(supervisor, key), reason);
+        print_verbose(supervisor->args, "%s could not be renewed, trying again (%s)",
+                      quoted_key(supervisor, key), reason);
         report_spare_nodes(supervisor, i);
         break;
     case EVENT_LOST:
@@ -351,7 +352,7 @@ static void on_started(struct supervisor *supervisor, pid_t group)
     if (supervisor->terminal.wanted)
         terminal_give(&supervisor->terminal, group);
     print_event(supervisor, "started", "pid", group);
-    message_verbose(supervisor->args, "the command is process %ld", (long)group);
+    print_verbose(supervisor->args, "the command is process %ld", (long)group);
     send_to_watchdog(supervisor, IPC_GO, 0);
 }
 
@@ -362,9 +363,9 @@ static void on_no_exec(const struct supervisor *supervisor, int reason)
 
     format_quote(command, name);
     if (reason == ENOENT && !strchr(command, '/'))
-        message_print(supervisor->args, "%s: command not found", name);
+        print_message(supervisor->args, "%s: command not found", name);
     else
-        message_print(supervisor->args, "%s: %s", name, strerror(reason));
+        print_message(supervisor->args, "%s: %s", name, strerror(reason));
     print_event(supervisor, "no_exec", "errno", reason);
 }
 
@@ -377,7 +378,7 @@ static void on_lingering(struct supervisor *supervisor, int status)
     terminal_take(&supervisor->terminal, status < 0);
     supervisor->terminal.wanted = 0;
     print_event(supervisor, "lingering", NULL, 0);
-    message_print(supervisor->args,
+    print_message(supervisor->args,
                   "the command has exited; keeping the lock %s until its background processes exit",
                   quoted_key(supervisor, key));
 }
@@ -386,7 +387,7 @@ static void on_lingering(struct supervisor *supervisor, int status)
 static void on_leftovers_terminated(const struct supervisor *supervisor, int status)
 {
     print_event(supervisor, "leftovers_terminated", NULL, 0);
-    message_print(
+    print_message(
         supervisor->args, "the command has exited; terminating its background processes%s",
         status == 0 && !supervisor->shutting_down ? ". A service must stay in the foreground" : "");
 }
@@ -396,7 +397,7 @@ static void on_daemons(const struct supervisor *supervisor, const struct ipc_mes
     char key[FORMAT_QUOTED_LEN], names[FORMAT_QUOTED_LEN];
 
     print_event(supervisor, "daemons", "count", message->value);
-    message_print(supervisor->args, "leaving %d %s running without the lock %s: %s",
+    print_message(supervisor->args, "leaving %d %s running without the lock %s: %s",
                   (int)message->value, message->value == 1 ? "daemon" : "daemons",
                   quoted_key(supervisor, key),
                   format_escape(message->text, strlen(message->text), names));
@@ -418,7 +419,7 @@ static void on_message(struct supervisor *supervisor, const struct ipc_message *
         on_started(supervisor, message->value);
         break;
     case IPC_NOT_STARTED:
-        message_print(supervisor->args, "the command cannot be started: %s",
+        print_message(supervisor->args, "the command cannot be started: %s",
                       strerror(message->value));
         on_ended(supervisor, CLI_INTERNAL);
         break;
@@ -436,7 +437,7 @@ static void on_message(struct supervisor *supervisor, const struct ipc_message *
         break;
     case IPC_LEFTOVERS_KILLED:
         print_event(supervisor, "leftovers_killed", NULL, 0);
-        message_print(supervisor->args, "killing the background processes of the command: "
+        print_message(supervisor->args, "killing the background processes of the command: "
                                         "they are still running after SIGTERM");
         break;
     case IPC_DAEMONS:
@@ -552,7 +553,7 @@ static void cancel_start(struct supervisor *supervisor)
     supervisor->client->key = supervisor->args->keys[i];
     print_loss_event(supervisor, i);
     redlock_loss(supervisor->locks[i], &loss);
-    message_print(supervisor->args, "the command was not started: %s", loss.message);
+    print_message(supervisor->args, "the command was not started: %s", loss.message);
 }
 
 /* Send the values to the watchdog. Return 0, or -1 if a lock has ended or the watchdog has died. */
@@ -587,7 +588,7 @@ static void start_command(struct supervisor *supervisor)
     if (!held) {
         cancel_start(supervisor);
     } else if (!supervisor->armed) {
-        message_print(supervisor->args, "the watchdog process died: the command was not started");
+        print_message(supervisor->args, "the watchdog process died: the command was not started");
         take_over(supervisor);
     }
 }
@@ -603,7 +604,7 @@ static void read_watchdog(struct supervisor *supervisor)
             handle_events(supervisor); /* report the cause before the reaction of the watchdog */
             on_message(supervisor, &message);
         } else {
-            message_print(supervisor->args, "the watchdog process died: killing the command");
+            print_message(supervisor->args, "the watchdog process died: killing the command");
             take_over(supervisor);
         }
     }
