@@ -166,8 +166,8 @@ double measure_busy_keys(struct bench *bench, unsigned keys, int64_t settle_ms, 
 
     redlock_client *owner = new_connected_client(bench), *waiter = new_connected_client(bench);
     redlock_error error = {0};
-    int64_t ttl_ms =
-        settle_ms + measure_ms + BENCH_WAIT_MS; /* The owner sends nothing meanwhile. */
+    /* The owner sends nothing meanwhile. */
+    int64_t ttl_ms = settle_ms + measure_ms + BENCH_WAIT_MS;
     redlock_lock_options options = {0};
     struct counters start;
     struct load load;

@@ -28,8 +28,8 @@
 #define QUARANTINE_SLACK_MS 5000 /* for the sample that confirms the end of a quarantine */
 #define STACK_SIZE (1024 * 1024) /* musl's default of 128 KiB leaves little room */
 #define LOGIN_RETRY_MS 100
-#define MAX_OUTAGE_WAIT_MS                                                                         \
-    60000 /* twice the time that Sentinel needs by default to notice a crash */
+/* twice the time that Sentinel needs by default to notice a crash */
+#define MAX_OUTAGE_WAIT_MS 60000
 #define OUTAGE_RETRY_MS 250
 #define SPLIT_RETRIES 5
 #define SPLIT_BACKOFF_MS 10 /* doubles with each retry */

@@ -25,8 +25,8 @@ uint64_t rng_next(struct rng *rng)
 
 uint64_t rng_below(struct rng *rng, uint64_t limit)
 {
-    uint64_t threshold =
-        (UINT64_MAX - limit + 1) % limit; /* lower values would cause modulo bias */
+    /* Lower values would cause modulo bias. */
+    uint64_t threshold = (UINT64_MAX - limit + 1) % limit;
     uint64_t value;
 
     do
