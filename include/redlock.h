@@ -38,7 +38,8 @@
  * x86-64 release build, the calls used at most 20 KB, both without TLS and with OpenSSL 3.0.
  *
  * Only redlock_cancel() is async-signal-safe. The library's threads (`redlock-io`,
- * `redlock-events` and `redlock-dns`) block all signals.
+ * `redlock-events` and `redlock-dns`) block all signals. The library installs no signal handler,
+ * and a broken connection raises no SIGPIPE.
  *
  * @par Blocking
  * Each function states how long it can block, in terms of the connect timeout
