@@ -93,6 +93,15 @@ uint32_t redlock__diagnostics_poll_releases(redlock_client *client)
     return nodes;
 }
 
+bool redlock__diagnostics_is_own_value(redlock_client *client, const char *owner)
+{
+    int cancel_state = redlock__enter(&client->driver);
+    bool is_own = redlock__engine_is_own_value(client->driver.engine, owner);
+
+    redlock__leave(&client->driver, cancel_state);
+    return is_own;
+}
+
 /* Raise `highest` to the counter `key` in a node's result. Return false if the node has refused
  * or timed out. A node that is down costs nothing, and must not hide the counters of the others. */
 static bool record_counter(const redlock_node_result *node, const char *key, int64_t max_token,

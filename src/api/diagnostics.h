@@ -41,6 +41,9 @@ int redlock__diagnostics_classify(redlock_client *client, const redlock_node_res
  * background. While the caller polls, a client without a quorum reconnects without its backoff. */
 uint32_t redlock__diagnostics_poll_releases(redlock_client *client);
 
+/* Return true if an attempt of this client has written `owner`, which may be any text. */
+bool redlock__diagnostics_is_own_value(redlock_client *client, const char *owner);
+
 /* The highest fencing counter that was found on a node. */
 struct redlock__diagnostics_counter {
     char key[32];     /* "" if there is none */

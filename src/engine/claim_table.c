@@ -26,6 +26,9 @@ static struct redlock__claim *new_random_claim(struct redlock__claim_table *clai
 
     claims->entropy(claims->entropy_context, random, sizeof random);
     random[0] ^= (uint64_t)now_ns;
+    if (claims->client_id == 0)
+        claims->client_id = (uint32_t)random[1];
+    redlock__value_set_client((uint8_t *)random, claims->client_id);
     return redlock__claim_new(lease, (const uint8_t *)random, claims->label, lease->ttl_ms);
 }
 

@@ -25,7 +25,8 @@ struct redlock__claim_table {
 
     struct redlock__timers timers; /* one for each claim with outstanding releases */
     uint32_t count;
-    const char *label; /* for new values; borrowed, and may be NULL */
+    uint32_t client_id; /* see proto/value.h; drawn with the first value */
+    const char *label;  /* for new values; borrowed, and may be NULL */
     void (*entropy)(void *context, void *buf, size_t len);
     void *entropy_context;
 };

@@ -5,6 +5,7 @@
 
 #include <assert.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 static const char tag[] = ":redlock";
@@ -31,6 +32,19 @@ struct redlock__value redlock__value_format(const uint8_t random[REDLOCK__VALUE_
         memcpy(end, label, strlen(label) + 1);
     }
     return value;
+}
+
+void redlock__value_set_client(uint8_t random[REDLOCK__VALUE_BYTES], uint32_t client_id)
+{
+    for (size_t i = 0; i < sizeof client_id; i++)
+        random[REDLOCK__VALUE_BYTES - 1 - i] = (uint8_t)(client_id >> (8 * i));
+}
+
+uint32_t redlock__value_client(const char *value)
+{
+    if (redlock_owner_label(value) == NULL)
+        return 0;
+    return (uint32_t)strtoul(value + REDLOCK__VALUE_DIGITS - 2 * sizeof(uint32_t), NULL, 16);
 }
 
 struct redlock__value redlock__value_released(const char *value)

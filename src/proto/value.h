@@ -3,6 +3,9 @@
  *
  * RANDOM is 128 bits in lower-case hexadecimal. The tag distinguishes a lock from other data, such
  * as a cached MD5 digest. scripts/scan.lua matches the same format.
+ *
+ * The last 32 bits of RANDOM are drawn once for each client, so that it can recognize a key of its
+ * own that a failover or a snapshot has brought back. They never decide who owns a lock.
  */
 #ifndef REDLOCK__VALUE_H
 #define REDLOCK__VALUE_H
@@ -24,6 +27,12 @@ struct redlock__value {
 /* Build a value from random bytes and a valid label, which may be NULL or empty. */
 struct redlock__value redlock__value_format(const uint8_t random[REDLOCK__VALUE_BYTES],
                                             const char *label);
+
+/* Replace the last of the random bytes with a client's ID. */
+void redlock__value_set_client(uint8_t random[REDLOCK__VALUE_BYTES], uint32_t client_id);
+
+/* Return the client's ID in `value`, or 0 if that is released or is any other text. */
+uint32_t redlock__value_client(const char *value);
 
 /* Return the value that replaces `value` when a released lock stays for its minimum hold. The
  * second half of RANDOM is zero, and the label is kept. */

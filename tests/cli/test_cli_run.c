@@ -514,6 +514,31 @@ START_TEST(test_release_does_not_wait_for_a_minority)
 }
 END_TEST
 
+/* The key comes back after its release, as from a promoted replica that had only the SET. The loop
+ * covers a lock, and a permit beside one that has a real owner. */
+START_TEST(test_own_key_that_comes_back_is_an_outage)
+{
+    const char *key = _i == 0 ? "k" : "k:{permit}:1", *logged;
+    char value[REDLOCK_OWNER_LEN];
+
+    unsetenv("REDLOCK_MAX_TTL");
+    driver_set_nodes(servers_uris(), 1);
+    servers_command(0, "SET", "k:{permit}:2", "another owner", "EX", "600", NULL);
+    servers_command(0, "CONFIG", "SET", "slowlog-log-slower-than", "0", NULL);
+    virtual_time_stop();
+    /* The node has no replica, so the attempt fails, and its retry waits for the clock. */
+    driver_start(&driver, ARGS("run", "-n", "-E", "0", "--ttl", VIRTUAL_TTL, "--replicas", "1",
+                               _i == 0 ? "-x" : "--limit=2", "k", "true"));
+    WAIT_UNTIL(servers_count(0, "wait") > 0 && servers_with_key(key) == 0);
+    logged = strstr(servers_command(0, "SLOWLOG", "GET", "128", NULL), ":redlock");
+    ck_assert_ptr_nonnull(logged);
+    snprintf(value, sizeof value, "%.40s", logged - 32);
+    servers_command(0, "SET", key, value, "EX", "600", NULL);
+    ck_assert_int_eq(skip_to_exit(), 69);
+    driver_assert_output(&driver, "left from an earlier attempt of this process");
+}
+END_TEST
+
 START_TEST(test_loss_found_at_release_is_73)
 {
     start_worker("-", NULL);
@@ -762,6 +787,7 @@ static Suite *run_suite(void)
     tcase_add_test(tests, test_failed_release_is_reported);
     tcase_add_loop_test(tests, test_release_outlasts_a_brief_outage, 0, 3);
     tcase_add_test(tests, test_release_does_not_wait_for_a_minority);
+    tcase_add_loop_test(tests, test_own_key_that_comes_back_is_an_outage, 0, 2);
     tcase_add_loop_test(tests, test_loss_found_at_release_is_73, 0, 2);
     tcase_add_test(tests, test_expiry_found_at_release_is_73);
     tcase_add_test(tests, test_second_run_waits_for_the_first);

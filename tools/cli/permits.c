@@ -29,6 +29,7 @@ int permit_inspect(const struct client *client, const char *key, redlock_inspect
     do
         rc = redlock_inspect(client->handle, args->limit ? permit_key(args, ++number, permit) : key,
                              0, found, nodes, client->node_count, NULL);
-    while (rc == REDLOCK_OK && found->state == REDLOCK_LOCK_HELD && number < args->limit);
+    while (rc == REDLOCK_OK && found->state == REDLOCK_LOCK_HELD && number < args->limit &&
+           !redlock__diagnostics_is_own_value(client->handle, found->owner));
     return rc;
 }

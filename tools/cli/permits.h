@@ -12,8 +12,8 @@ const char *permit_key(const struct cli_args *args, int number, char key[PERMIT_
 /* Return the number of the permit that `lock` holds, or 0 without --limit. */
 int permit_number(const struct cli_args *args, const redlock_lock *lock);
 
-/* Call redlock_inspect() for `key`, or with --limit for the first permit that is not held. If
- * all are held, the result describes the last one. */
+/* Call redlock_inspect() for `key`, or with --limit for the first permit that no other client
+ * holds. If there is none, the result describes the last one. */
 int permit_inspect(const struct client *client, const char *key, redlock_inspection *found,
                    redlock_node_result *nodes);
 

@@ -63,15 +63,42 @@ static void record_failure(void *context, const redlock_error *reason)
     pthread_mutex_unlock(&attempt->mutex);
 }
 
-/* Find the owner of `key` after REDLOCK_BUSY, or the other data that blocks it. */
-static void inspect_conflict(struct client *client, const char *key)
+/* Return true, and explain it in client->results, if the inspected `nodes` have a key from a failed
+ * attempt of this process. The library reports that only while it is still releasing the key, but a
+ * failover or a snapshot can undo a release. */
+static bool find_own_key(struct client *client, const redlock_node_result *nodes)
+{
+    bool found = false;
+
+    for (size_t i = 0; i < client->node_count; i++) {
+        if (!redlock__diagnostics_is_own_value(client->handle, nodes[i].owner))
+            continue;
+        client->results[i].vote = REDLOCK_VOTE_ERROR;
+        snprintf(client->results[i].text, sizeof client->results[i].text,
+                 "the key is left from an earlier attempt of this process; let it expire, or run "
+                 "'redlock release --force KEY VALUE' with the key and value that 'redlock show "
+                 "KEY' prints (with --limit for a permit)");
+        found = true;
+    }
+    return found;
+}
+
+/* Find what blocks `key` after REDLOCK_BUSY, and return the result that describes it. */
+static int inspect_conflict(struct client *client, const char *key)
 {
     redlock_node_result nodes[REDLOCK_MAX_NODES];
 
     client->conflict = (redlock_inspection){0};
-    if (permit_inspect(client, key, &client->conflict, nodes) == REDLOCK_OK &&
-        client_is_other_data(client, nodes))
+    if (permit_inspect(client, key, &client->conflict, nodes) != REDLOCK_OK)
+        return REDLOCK_BUSY;
+    if (client_is_other_data(client, nodes)) {
         client_record_other_data(client, nodes);
+        return REDLOCK_ERR_MISCONFIGURED;
+    }
+    if (client->conflict.state == REDLOCK_LOCK_HELD &&
+        !redlock__diagnostics_is_own_value(client->handle, client->conflict.owner))
+        return REDLOCK_BUSY;
+    return find_own_key(client, nodes) ? REDLOCK_NO_QUORUM : REDLOCK_BUSY;
 }
 
 /* Acquire all keys, and report other data at a key as a misconfiguration. */
@@ -109,8 +136,8 @@ static int acquire_keys(struct attempt *attempt)
     if (rc == REDLOCK_TIMED_OUT) /* The exit status distinguishes an owner from an outage. */
         rc = client->error.cause;
     if (rc == REDLOCK_BUSY)
-        inspect_conflict(client, args->keys[client->error.key_index]);
-    return client->key_problem != NULL ? REDLOCK_ERR_MISCONFIGURED : rc;
+        rc = inspect_conflict(client, args->keys[client->error.key_index]);
+    return rc;
 }
 
 /* Acquire without waiting for an owner. Hosts that start a job at the same instant can split the
