@@ -957,10 +957,14 @@ static void finish_restore(struct redlock__lease *lease, uint32_t nodes)
 }
 
 /* Return true if `vote` becomes the result of `node`. A refusal of the fenced grant outranks the
- * reply to the commit, which would hide the reason. It may be read after the commit has begun. */
+ * reply to the commit, which would hide the reason. It may be read after the commit has begun. The
+ * retries of a release that has ended replace its failures. */
 static bool is_node_result(const struct redlock__lease *lease,
                            const struct redlock__lease_vote *vote, uint32_t node)
 {
+    if (lease->state == REDLOCK__LEASE_ENDED && lease->round_command == REDLOCK__CMD_RELEASE &&
+        vote->command == REDLOCK__CMD_RELEASE)
+        return lease->nodes[node].vote != REDLOCK_VOTE_OURS;
     if (lease->round_command != REDLOCK__CMD_FENCE_COMMIT)
         return vote->round_no == lease->round_no;
     if (vote->round_no == lease->round_no)

@@ -465,19 +465,9 @@ static const struct {
      "libredlock:waiting:{z}"},
 };
 
-/* The only node is away for two seconds. The clock stops before the third has passed. */
-START_TEST(test_release_outlasts_a_brief_outage)
+/* End the CLI while its only node is away for two seconds. The clock stops within the third. */
+static void terminate_during_outage(struct proxy *node)
 {
-    struct proxy *node = proxy_new(servers_port(0));
-
-    unsetenv("REDLOCK_MAX_TTL");
-    driver_set_nodes(ARGS(proxy_uri(node)), 1);
-    servers_command(0, "SET", "z", "another owner", "EX", "600", NULL);
-    driver_start(&driver, releasing_commands[_i].args);
-    if (releasing_commands[_i].awaited_key != NULL)
-        WAIT_UNTIL(servers_with_key(releasing_commands[_i].awaited_key) == 1);
-    else
-        driver_expect(&driver, "started");
     virtual_time_stop();
     proxy_refuse(node, 1);
     proxy_cut(node);
@@ -492,9 +482,51 @@ START_TEST(test_release_outlasts_a_brief_outage)
         virtual_time_step(300 * MILLISECOND_NS);
     }
     ck_assert_int_eq(driver_wait(&driver), 128 + SIGTERM);
+}
+
+START_TEST(test_release_outlasts_a_brief_outage)
+{
+    struct proxy *node = proxy_new(servers_port(0));
+
+    unsetenv("REDLOCK_MAX_TTL");
+    driver_set_nodes(ARGS(proxy_uri(node)), 1);
+    servers_command(0, "SET", "z", "another owner", "EX", "600", NULL);
+    driver_start(&driver, releasing_commands[_i].args);
+    if (releasing_commands[_i].awaited_key != NULL)
+        WAIT_UNTIL(servers_with_key(releasing_commands[_i].awaited_key) == 1);
+    else
+        driver_expect(&driver, "started");
+    terminate_during_outage(node);
     ck_assert_int_eq(servers_with_key("k"), 0);
-    ck_assert_ptr_null(strstr(driver.err.bytes, "could not be released"));
+    ck_assert_ptr_null(strstr(driver.err.bytes, "release"));
     proxy_free(node);
+}
+END_TEST
+
+START_TEST(test_late_release_that_finds_another_owner_warns)
+{
+    struct proxy *node = proxy_new(servers_port(0));
+
+    unsetenv("REDLOCK_MAX_TTL");
+    driver_set_nodes(ARGS(proxy_uri(node)), 1);
+    driver_start(&driver, releasing_commands[0].args);
+    driver_expect(&driver, "started");
+    servers_command(0, "SET", "k", "another owner", "EX", "600", NULL);
+    terminate_during_outage(node);
+    driver_assert_output(&driver, "may have overlapped with another owner");
+    proxy_free(node);
+}
+END_TEST
+
+START_TEST(test_node_that_never_had_the_key_suggests_no_overlap)
+{
+    servers_command(0, "SET", "k", "another owner", "EX", "600", NULL);
+    driver_start(&driver, releasing_commands[0].args);
+    driver_expect(&driver, "started");
+    servers_kill(1);
+    kill(driver.pid, SIGTERM);
+    ck_assert_int_eq(skip_to_exit(), 128 + SIGTERM);
+    driver_assert_output(&driver, "could not be released");
 }
 END_TEST
 
@@ -786,6 +818,8 @@ static Suite *run_suite(void)
     tcase_add_test(tests, test_lock_is_held_until_the_command_exits);
     tcase_add_test(tests, test_failed_release_is_reported);
     tcase_add_loop_test(tests, test_release_outlasts_a_brief_outage, 0, 3);
+    tcase_add_test(tests, test_late_release_that_finds_another_owner_warns);
+    tcase_add_test(tests, test_node_that_never_had_the_key_suggests_no_overlap);
     tcase_add_test(tests, test_release_does_not_wait_for_a_minority);
     tcase_add_loop_test(tests, test_own_key_that_comes_back_is_an_outage, 0, 2);
     tcase_add_loop_test(tests, test_loss_found_at_release_is_73, 0, 2);

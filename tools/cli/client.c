@@ -194,7 +194,7 @@ static uint32_t find_connected_nodes(const struct client *client)
     return nodes;
 }
 
-uint32_t client_await_releases(const struct client *client, uint32_t refusing, int64_t start_ns)
+void client_await_releases(const struct client *client, uint32_t refusing, int64_t start_ns)
 {
     int64_t end_ns = start_ns + clock_ms_to_ns(CLIENT_BRIEF_OUTAGE_MS);
 
@@ -202,10 +202,9 @@ uint32_t client_await_releases(const struct client *client, uint32_t refusing, i
         uint32_t pending = redlock__diagnostics_poll_releases(client->handle);
         uint32_t cleared = find_connected_nodes(client) & ~pending & ~refusing;
 
-        if (is_quorum(client, cleared))
-            return cleared;
-        if (pending == 0 || !is_quorum(client, ~refusing) || clock_now_ns() >= end_ns)
-            return 0;
+        if (is_quorum(client, cleared) || pending == 0 || !is_quorum(client, ~refusing) ||
+            clock_now_ns() >= end_ns)
+            return;
         clock_sleep_ns(RELEASE_POLL_NS);
     }
 }

@@ -50,9 +50,8 @@ int client_release(struct client *client, redlock_lock *lock);
 
 /* Let the library retry the releases that began at start_ns, until they no longer keep the next
  * owner from a quorum or CLIENT_BRIEF_OUTAGE_MS have passed. The exit would end those retries, and
- * leave the keys for their TTL. The nodes in the mask `refusing` will never release. Return the
- * mask of the connected nodes that are rid of the keys, or 0 if they are no quorum. */
-uint32_t client_await_releases(const struct client *client, uint32_t refusing, int64_t start_ns);
+ * leave the keys for their TTL. The nodes in the mask `refusing` will keep a key anyway. */
+void client_await_releases(const struct client *client, uint32_t refusing, int64_t start_ns);
 
 /* Return the time within which a connected node replies or times out, whatever the TTL. */
 static inline int64_t client_reply_timeout_ms(const struct client *client)

@@ -199,12 +199,23 @@ static int acquire_locks(struct supervisor *supervisor)
     return CLI_CONTINUE;
 }
 
-/* Warn that other clients must wait for the lock to expire. */
+/* Warn of a release that no quorum has confirmed. If its retries found the key gone, a request
+ * whose reply was lost may have deleted it, so that proves no loss. */
 static void report_not_released(const struct supervisor *supervisor, const char *key)
 {
     const struct client *client = supervisor->client;
     char reason[SUPERVISE_REASON_LEN], ttl[DURATION_TEXT_LEN];
+    size_t gone =
+        message_count_votes(client->results, client->node_count, REDLOCK_VOTE_FREE) +
+        message_count_votes(client->results, client->node_count, REDLOCK_VOTE_OTHER_OWNER);
 
+    if (client->node_count - gone < client->quorum) {
+        print_message(supervisor->args,
+                      "the lock %s was gone after an outage during its release; if it was lost "
+                      "earlier, the command may have overlapped with another owner",
+                      key);
+        return;
+    }
     message_summarize_nodes(client->results, client->node_count, reason, sizeof reason);
     print_message(supervisor->args,
                   "%s could not be released, and may stay held for its TTL, %s (%s)", key,
@@ -255,26 +266,23 @@ struct release {
     pthread_cond_t *changed;
 };
 
-/* Wait for the retries of a release that has missed its quorum. Return true, and update
- * client->results, if they have freed the lock. */
-static bool await_late_release(struct client *client, int64_t start_ns)
+/* Wait for the retries of a release that has missed its quorum. Update client->results, and
+ * return true if a quorum has now released the lock. */
+static bool await_late_release(struct client *client, const redlock_lock *lock, int64_t start_ns)
 {
-    uint32_t refusing = 0, cleared;
+    uint32_t refusing = 0;
 
-    for (size_t i = 0; i < client->node_count; i++)
-        if (rejects_command(&client->results[i]) ||
-            client->results[i].refusal == REDLOCK_REFUSAL_WRONG_TYPE)
-            refusing |= UINT32_C(1) << i;
-    cleared = client_await_releases(client, refusing, start_ns);
     for (size_t i = 0; i < client->node_count; i++) {
-        redlock_node_result *node = &client->results[i];
+        const redlock_node_result *node = &client->results[i];
 
-        if ((cleared >> i & 1) != 0 && node->vote != REDLOCK_VOTE_OURS) {
-            node->vote = REDLOCK_VOTE_FREE;
-            node->text[0] = '\0';
-        }
+        if (node->vote == REDLOCK_VOTE_OTHER_OWNER || rejects_command(node) ||
+            node->refusal == REDLOCK_REFUSAL_WRONG_TYPE)
+            refusing |= UINT32_C(1) << i;
     }
-    return cleared != 0;
+    client_await_releases(client, refusing, start_ns);
+    redlock_node_results(lock, client->results, REDLOCK_MAX_NODES);
+    return message_count_votes(client->results, client->node_count, REDLOCK_VOTE_OURS) >=
+           client->quorum;
 }
 
 static void on_released(void *context, const redlock_lock *lock, int result)
@@ -286,7 +294,7 @@ static void on_released(void *context, const redlock_lock *lock, int result)
 
     redlock_node_results(lock, supervisor->client->results, REDLOCK_MAX_NODES);
     if (client_lacks_quorum(result) && !is_expiring &&
-        await_late_release(supervisor->client, release->start_ns))
+        await_late_release(supervisor->client, lock, release->start_ns))
         result = REDLOCK_OK;
     report_release(supervisor, release->index, result);
     pthread_mutex_lock(&supervisor->mutex);
