@@ -630,10 +630,12 @@ END_TEST
 
 /* ---- other users --------------------------------------------------------- */
 
-/* Without CAP_KILL, root may not signal other users, as a user may not signal sudo. */
+/* Without CAP_KILL, root may not signal other users, as a user may not signal sudo. In a
+ * container, it then cannot open the clock library through this process's descriptor either. */
 START_TEST(test_refused_signal_is_reported)
 {
     static const char script[] =
+        "exec 9<\"$LD_PRELOAD\"; export LD_PRELOAD=/proc/self/fd/9; "
         "exec setpriv --bounding-set -kill --inh-caps -kill \"$REDLOCK\" run --ttl " VIRTUAL_TTL
         " --max-hold 3m k "
         "env -u LD_PRELOAD setpriv --reuid 65534 sh -c 'echo $$ ready; exec sleep 100'";
