@@ -379,8 +379,8 @@ const char *message_auth_failed(const struct client *client)
     if (denied + server_login + sentinel_login != 1)
         return redlock_strerror(REDLOCK_ERR_AUTH);
     if (denied)
-        return "permission denied. Grant the user the command or key that the nodes refuse; "
-               "see docs/access-control.md.";
+        return "permission denied. Grant the user the command or key that the nodes refuse, "
+               "or pass the right --prefix; see docs/access-control.md.";
     if (sentinel_login)
         return "authentication failed. Check sentinel_user and sentinel_password in the URI, or "
                "--sentinel-password-file.";

@@ -120,7 +120,7 @@ static bool rejects_command(const redlock_node_result *node)
 static const char *find_renewal_remedy(const struct client *client)
 {
     for (size_t i = 0; i < client->node_count; i++)
-        if (rejects_command(&client->results[i]))
+        if (client->results[i].refusal == REDLOCK_REFUSAL_UNKNOWN_COMMAND)
             return ". Renewal needs scripts, or SET IFEQ (Redis 8.4, Valkey 8.1)";
     return "";
 }

@@ -71,7 +71,8 @@ static void print_lock(const struct client *client, const redlock_inspection *fo
         keys += nodes[i].vote == REDLOCK_VOTE_OTHER_OWNER;
     format_quote(client->key, key);
     if (found->state == REDLOCK_LOCK_UNKNOWN &&
-        message_count_votes(nodes, client->node_count, REDLOCK_VOTE_ERROR) > 0)
+        (message_count_votes(nodes, client->node_count, REDLOCK_VOTE_ERROR) > 0 ||
+         client_find_wrong_setting(client, nodes) != REDLOCK_OK))
         printf("%s: unknown, the key could not be read, so an owner may be running\n", key);
     else if (found->state == REDLOCK_LOCK_UNKNOWN && client->node_count == 1)
         printf("%s: unknown, the node did not reply or cannot vote, so an owner may be running\n",
