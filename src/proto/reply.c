@@ -172,6 +172,15 @@ static const char *reply_type_name(int type)
     }
 }
 
+/* A server repeats the arguments of an unknown command, which would leave no room for a remedy. */
+static void remove_echoed_arguments(char *text)
+{
+    char *echo = strstr(text, ", with args beginning with:");
+
+    if (echo != NULL)
+        *echo = '\0';
+}
+
 /* Set decoded->text to the server's error, or to a description of the unexpected reply. */
 static void describe_error(struct redlock__reply *decoded, const struct redisReply *reply)
 {
@@ -182,6 +191,7 @@ static void describe_error(struct redlock__reply *decoded, const struct redisRep
     switch (reply->type) {
     case REDIS_REPLY_ERROR:
         copy_text(decoded, reply);
+        remove_echoed_arguments(text);
         if (text[0] == '\0')
             (void)snprintf(text, size, "empty error reply");
         break;

@@ -527,6 +527,10 @@ START_TEST(test_long_error_is_truncated)
     decoded = decode(REDLOCK__CMD_SET, wire);
     ck_assert_int_eq(decoded.vote, REDLOCK_VOTE_ERROR);
     ck_assert_uint_lt(strlen(decoded.text), REDLOCK_TEXT_LEN);
+
+    decoded =
+        decode(REDLOCK__CMD_SET, "-ERR unknown command `SET`, with args beginning with: `k`, \r\n");
+    ck_assert_str_eq(decoded.text, "ERR unknown command `SET`");
 }
 END_TEST
 
