@@ -330,7 +330,7 @@ static void await_renewal_reply(int i)
 {
     WAIT_UNTIL(servers_count(i, "eval") > 0);
     servers_command(i, "CLIENT", "KILL", "TYPE", "normal", NULL);
-    WAIT_UNTIL(servers_count(i, "client|setname") > 0);
+    WAIT_UNTIL(servers_count(i, "client") >= 2); /* KILL, and the handshake's SETNAME */
 }
 
 /* The deadline is still minutes away, so only the failed renewal can prevent the start. */

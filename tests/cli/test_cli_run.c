@@ -663,27 +663,24 @@ static void refuse_writes(bool refuse)
 
 START_TEST(test_nonblocking_run_survives_a_brief_outage)
 {
+    struct proxy *node = proxy_new(servers_port(0));
+
+    driver_set_nodes(ARGS(proxy_uri(node)), 1);
     unsetenv("REDLOCK_MAX_TTL"); /* In standard mode, the first write is the attempt. */
     virtual_time_stop();
     refuse_writes(true);
+    proxy_set_at(node, "SET", 1, PROXY_REPLIES, PROXY_HOLD);
     START(&driver, "run", "-n", "-E", "0", "--ttl", VIRTUAL_TTL, "k", "echo", "ran");
-    for (int i = 0; i < N; i++)
-        WAIT_UNTIL(strstr(servers_command(i, "INFO", "errorstats", NULL), "NOREPLICAS") != NULL);
+    proxy_await_held(node, PROXY_REPLIES, strlen("-NOREPLICAS"));
     refuse_writes(false);
+    proxy_set(node, PROXY_REPLIES, PROXY_PASS);
     virtual_time_advance(0);
     ck_assert_int_eq(driver_wait(&driver), 0);
     ck_assert_str_eq(driver.out.bytes, "ran\n");
     ck_assert_str_eq(driver.err.bytes, "");
+    proxy_free(node);
 }
 END_TEST
-
-static long count_refusals(void)
-{
-    static const char field[] = "errorstat_NOREPLICAS:count=";
-    const char *found = strstr(servers_command(0, "INFO", "errorstats", NULL), field);
-
-    return found != NULL ? strtol(found + strlen(field), NULL, 10) : 0;
-}
 
 /* The retries last for half of the minimum hold, but for at most a minute. */
 static const struct {
@@ -695,25 +692,28 @@ static const struct {
 START_TEST(test_minimum_hold_lets_a_nonblocking_run_outlast_a_failover)
 {
     bool lasts = _i >= 2;
+    struct proxy *node = proxy_new(servers_port(0));
     long refusals;
 
+    driver_set_nodes(ARGS(proxy_uri(node), servers_uri(1), servers_uri(2)), N);
     unsetenv("REDLOCK_MAX_TTL");
     refuse_writes(true);
     START(&driver, "run", "-n", "-E", "0", "--ttl", VIRTUAL_TTL, "--min-hold",
           holds[_i % 2].min_hold, "k", "echo", "ran");
-    WAIT_UNTIL(count_refusals() > 0);
+    WAIT_UNTIL(proxy_count(node, "SET") > 0);
     virtual_time_advance((holds[_i % 2].retry_ms - 25000) * MILLISECOND_NS);
-    refusals = count_refusals();
-    WAIT_UNTIL(count_refusals() >= refusals + 2);
+    refusals = proxy_count(node, "SET");
+    WAIT_UNTIL(proxy_count(node, "SET") >= refusals + 2);
     if (lasts) {
         virtual_time_advance(25000 * MILLISECOND_NS);
-        refusals = count_refusals();
+        refusals = proxy_count(node, "SET");
     } else {
         refuse_writes(false);
     }
     ck_assert_int_eq(driver_wait(&driver), lasts ? NO_QUORUM : 0);
     ck_assert_str_eq(driver.out.bytes, lasts ? "" : "ran\n");
-    ck_assert(!lasts || count_refusals() <= refusals + 2);
+    ck_assert(!lasts || proxy_count(node, "SET") <= refusals + 2);
+    proxy_free(node);
 }
 END_TEST
 

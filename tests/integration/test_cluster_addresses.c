@@ -224,15 +224,17 @@ START_TEST(test_wait_behind_a_load_balancer_does_not_end_a_held_lock)
     unreachable = port_of(servers_refused());
     EXPECT_OK(PRIMARY, "CONFIG", "SET", "cluster-announce-port", unreachable);
     AWAIT_WITHIN(SLOW_MS, strstr(servers_command(REPLICA, "GET", "busy", NULL), unreachable));
-    EXPECT_OK(REPLICA, "CONFIG", "RESETSTAT");
     EXPECT_OK(PRIMARY, "SET", "busy", "another owner");
     balancer = proxy_new(servers_port(PRIMARY));
     client = connect_to(proxy_uri(balancer));
     held = acquire(client, &one_attempt);
 
     proxy_redirect(balancer, servers_port(REPLICA));
+    proxy_set_at(balancer, "BLPOP", 1, PROXY_REPLIES, PROXY_HOLD);
     awaited = start_acquire(client, "busy", &waiting);
-    AWAIT_WITHIN(SLOW_MS, info_contains(REPLICA, "errorstats", "errorstat_MOVED"));
+    AWAIT_WITHIN(SLOW_MS, strstr(servers_command(REPLICA, "CLIENT", "LIST", NULL), "cmd=blpop"));
+    proxy_await_held(balancer, PROXY_REPLIES, 1);
+    proxy_set(balancer, PROXY_REPLIES, PROXY_PASS);
     /* The first extend may have been sent before the client read the redirection. */
     for (int i = 0; i < 2; i++)
         assert_rc(redlock_extend(held, 0, test_error()), REDLOCK_OK);
@@ -269,7 +271,7 @@ START_TEST(test_standalone_server_at_the_address_of_a_dead_member_grants_nothing
 
     /* The running clients keep trying the address. Each handshake names its connection. */
     EXPECT_OK(DEAD, "CONFIG", "RESETSTAT");
-    AWAIT_WITHIN(SLOW_MS, servers_count(DEAD, "client|setname") >= 4 ||
+    AWAIT_WITHIN(SLOW_MS, servers_count(DEAD, "client") >= 4 ||
                               redlock_poll_result(awaited, NULL) != REDLOCK_PENDING);
     assert_rc(redlock_poll_result(awaited, test_error()), REDLOCK_PENDING);
     ck_assert_int_eq(servers_count(DEAD, "set") + servers_count(DEAD, "eval"), 0);

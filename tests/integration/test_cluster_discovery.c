@@ -216,12 +216,6 @@ START_TEST(test_cluster_is_one_node_with_one_vote)
 }
 END_TEST
 
-/* Redis 6 counts all subcommands of CLUSTER together. */
-static long count_map_reads(int i)
-{
-    return servers_count(i, "cluster|nodes") + servers_count(i, "cluster");
-}
-
 /* The loop covers a removed member that is or is not the seed, on each version. */
 START_TEST(test_removed_member_does_not_lead_to_another_cluster)
 {
@@ -253,7 +247,7 @@ START_TEST(test_removed_member_does_not_lead_to_another_cluster)
     servers_join_cluster(REMOVED);
 
     servers_reset_counts();
-    AWAIT_WITHIN(SLOW_MS, count_map_reads(0) + count_map_reads(1) >= 6);
+    AWAIT_WITHIN(SLOW_MS, servers_count(0, "cluster") + servers_count(1, "cluster") >= 6);
     assert_rc(redlock_extend(held, 0, test_error()), REDLOCK_OK);
     assert_rc(redlock_poll_result(awaited, NULL), REDLOCK_PENDING);
     assert_rc(redlock_release(held, test_error()), REDLOCK_OK);

@@ -35,10 +35,9 @@ END_TEST
 
 START_TEST(test_strict_mode_sends_no_extra_commands)
 {
-    static const char *const wanted[] = {
-        "set:calls=1,", "eval:calls=2,",           "info:calls=3,", "config|get:calls=1,",
-        "get:calls=",   "client|setname:calls=1,", "time:calls=2,", "config|resetstat:calls=1,",
-        "del:calls=1,"};
+    /* The statistics include the commands inside scripts, and the test's own. */
+    static const char expected[] =
+        " info set config client time eval del delex delifeq get exists ";
     struct lock_request request = lock_request(MAX_TTL_MS, 0);
     redlock_client *client;
     long gets = 0;
@@ -52,23 +51,28 @@ START_TEST(test_strict_mode_sends_no_extra_commands)
     redlock_client_free(client);
     for (int i = 0; i < N; i++) {
         const char *stats = servers_command(i, "INFO", "commandstats", NULL);
-        size_t kinds = 0;
+        long scripted_releases;
 
-        for (const char *at = stats; (at = strstr(at, "cmdstat_")) != NULL; at++)
-            /* The test itself sends EXISTS. */
-            kinds += strncmp(at, "cmdstat_exists:", strlen("cmdstat_exists:")) != 0;
-        for (size_t k = 0; k < sizeof wanted / sizeof wanted[0]; k++) {
-            char text[64];
+        for (const char *at = stats; (at = strstr(at, "cmdstat_")) != NULL;) {
+            char name[64];
 
-            (void)snprintf(text, sizeof text, "cmdstat_%s", wanted[k]);
-            ck_assert_msg(strstr(stats, text) != NULL, "%s in %s", text, stats);
+            at += strlen("cmdstat_");
+            (void)snprintf(name, sizeof name, " %.*s ", (int)strcspn(at, ":|"), at);
+            ck_assert_msg(strstr(expected, name) != NULL, "%s", stats);
         }
-        gets += servers_count(i, "get");
-        /* The statistics include the commands inside the marker and release scripts. */
-        ck_assert_msg(kinds == sizeof wanted / sizeof wanted[0], "%s", stats);
+        ck_assert_msg(strstr(stats, "cmdstat_info:calls=3,") != NULL, "%s", stats);
+        ck_assert_int_eq(servers_count(i, "set"), 1);
+        ck_assert_int_eq(servers_count(i, "config"), 2); /* RESETSTAT and GET */
+        ck_assert_int_eq(servers_count(i, "client"), 1);
+        ck_assert_int_eq(servers_count(i, "time"), 2);
+        scripted_releases = servers_count(i, "del");
+        ck_assert_int_eq(
+            scripted_releases + servers_count(i, "delex") + servers_count(i, "delifeq"), 1);
+        ck_assert_int_eq(servers_count(i, "eval"), 1 + scripted_releases);
+        gets += servers_count(i, "get") - scripted_releases;
     }
-    /* Each node reads the marker and the lock's value. One node also checks for waiters. */
-    ck_assert_int_eq(gets, 2 * N + 1);
+    /* Each node reads the marker. One node also checks for waiters. */
+    ck_assert_int_eq(gets, N + 1);
 }
 END_TEST
 

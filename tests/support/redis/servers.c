@@ -464,12 +464,18 @@ const char *servers_command(int i, const char *first, ...)
 
 long servers_count(int i, const char *command)
 {
-    char name[64], value[64];
+    const char *at = servers_command(i, "INFO", "commandstats", NULL);
+    char name[64];
+    long calls = 0;
 
+    ck_assert_msg(strchr(command, '|') == NULL, "Redis 6 does not count subcommands separately");
     (void)snprintf(name, sizeof name, "cmdstat_%s", command);
-    if (!info_get_text(servers_command(i, "INFO", "commandstats", NULL), name, value, sizeof value))
-        return 0;
-    return strtol(value + strlen("calls="), NULL, 10);
+    while ((at = strstr(at, name)) != NULL) {
+        at += strlen(name);
+        if (*at == ':' || *at == '|')
+            calls += strtol(strchr(at, '=') + 1, NULL, 10);
+    }
+    return calls;
 }
 
 void servers_assert_only_config_was_denied(int i)

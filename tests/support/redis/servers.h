@@ -138,8 +138,8 @@ __attribute__((sentinel)) const char *servers_command(int i, const char *first, 
 /* Open a connection to server `i`, for redisFree(). */
 struct redisContext *servers_connect(int i);
 
-/* Return how often a server has executed `command` (lower case). Versions differ in whether they
- * count a command that still blocks, so use servers_blocked() to wait for one. */
+/* Return how often a server has executed `command` (lower case), with any subcommand. Versions
+ * differ in whether they count a command that still blocks, so wait with servers_blocked(). */
 long servers_count(int i, const char *command);
 /* Return the sum of servers_count() over all servers. */
 long servers_count_all(const char *command);
