@@ -380,8 +380,9 @@ port=$(python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0));
 redis-server --bind 127.0.0.1 --port "$port" --dir "$work" --save '' >server.log &
 redis() { redis-cli -p "$port" -n 2 "$@"; }
 await redis SET job-1 precious
-redis ACL SETUSER tester on '>secret' '~*redlock-chaos:*' '%R~libredlock:*' \
-    +@all -@dangerous -scan +info '+config|get' >/dev/null
+redis ACL SETUSER tester on '>secret' '~*redlock-chaos:*' +@all -@dangerous -scan +info '+config|get' >/dev/null
+# Redis 6 has no read-only key permissions.
+[ "$(redis ACL SETUSER tester '%R~libredlock:*')" = OK ] || redis ACL SETUSER tester '~libredlock:*' >/dev/null
 passes own --jobs 2 --node "redis://tester:secret@127.0.0.1:$port/2" \
     partition-majority pause-owner out-of-memory
 printed "^skipped: out-of-memory"

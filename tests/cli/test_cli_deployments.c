@@ -270,15 +270,8 @@ END_TEST
 
 START_TEST(test_unusable_cluster_is_explained)
 {
-    if (servers_command(PRIMARY, "CONFIG", "GET", "cluster-port", NULL)[0] == '\0')
-        SKIP("cluster-port needs Redis 7");
-    write_config("bind 127.0.0.1\n"
-                 "port %s\n"
-                 "cluster-enabled yes\n"
-                 "cluster-port %s\n"
-                 "cluster-config-file %s\n",
-                 port_text(SERVICE), port_text(SERVICE_EXTRA), driver_file("", state_path));
-    start_service(ARGS("redis-server", config_path));
+    servers_restart_with(SERVICE, ARGS("--cluster-enabled", "yes"));
+    use_node(SERVICE, "");
     EXPECT_EXIT(NO_QUORUM, "run", "-w0", "k", "--", "true");
     driver_assert_output(&driver, "CLUSTERDOWN Hash slot not served");
     EXPECT_EXIT(MISCONFIGURED, "acquire", "--max-ttl", "1m", "k");

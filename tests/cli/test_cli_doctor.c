@@ -158,8 +158,8 @@ static const struct {
     int status;
 } permissions[] = {
     {"-set", "error", "command_refused", "cannot acquire a lock: NOPERM", 1},
-    {"-eval", "error", "command_refused", "'eval' command; grant +eval +get +pttl +pexpire", 1},
-    {"-eval", "error", "command_refused", "'eval' command; grant +eval +get +del", 1},
+    {"-eval", "error", "command_refused", "command; grant +eval +get +pttl +pexpire", 1},
+    {"-eval", "error", "command_refused", "command; grant +eval +get +del", 1},
     {"-pexpire", "error", "command_refused", "; grant +eval +get +pttl +pexpire", 1},
     {"-del", "error", "command_refused", "; grant +eval +get +del", 1},
     {"-time", "error", "cannot_vote", "+time", 1},

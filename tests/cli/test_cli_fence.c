@@ -185,10 +185,13 @@ START_TEST(test_documented_permissions_are_sufficient)
     ck_assert_int_eq(RUN(&driver, "extend", "--prefix", "app:", "k", ticket), 0);
     ck_assert_int_eq(RUN(&driver, "release", "--prefix", "app:", "k", ticket), 0);
     WAIT_UNTIL(servers_with_key("app:k") == 0);
-    for (int i = 0; i < N; i++)
+    for (int i = 0; i < N; i++) {
         ck_assert_str_eq(servers_command(i, "ACL", "SETUSER", "locks", "resetkeys", "~app:*",
-                                         "~libredlock:marker", "%R~libredlock:*", NULL),
+                                         "~libredlock:marker", NULL),
                          "OK");
+        /* Read access is not enough either, on servers that can grant it separately. */
+        (void)servers_command(i, "ACL", "SETUSER", "locks", "%R~libredlock:*", NULL);
+    }
     ck_assert_int_eq(RUN(&driver, "acquire", "--prefix", "app:", "--fence", "k"), MISCONFIGURED);
     driver_assert_output(&driver, "access"); /* the server denies access to a key */
     ck_assert_int_eq(servers_with_key("app:k"), 0);

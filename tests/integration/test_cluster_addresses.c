@@ -170,25 +170,25 @@ static const char *const proxy_flags[][SHARDS] = {
 
 /*
  * Some proxies serve every slot at one address, and list all shards there. A cluster of one member
- * imitates that. Its CLUSTER command is really GETEX, so CLUSTER NODES returns the key "NODES".
+ * imitates that. Its CLUSTER command is really SRANDMEMBER, so CLUSTER NODES reads the set "NODES".
  */
 START_TEST(test_cluster_works_behind_a_proxy_that_lists_all_shards_at_one_address)
 {
     enum {
         PROXY,
-        REPLICA,
-        BUS /* only reserves a port */
+        REPLICA
     };
     char map[512];
 
-    servers_start(BUS + 1);
-    servers_kill(BUS);
+    servers_start(2);
     servers_kill(PROXY);
-    servers_restart_with(PROXY, SUBPROCESS_ARGS("--cluster-enabled", "yes", "--cluster-port",
-                                                port_of(servers_address(BUS)), "--rename-command",
+    servers_restart_with(PROXY, SUBPROCESS_ARGS("--cluster-enabled", "yes"));
+    servers_add_slots(PROXY, 0, SLOT_COUNT);
+    EXPECT_OK(PROXY, "CLUSTER", "SAVECONFIG");
+    servers_kill(PROXY);
+    servers_restart_with(PROXY, SUBPROCESS_ARGS("--cluster-enabled", "yes", "--rename-command",
                                                 "CLUSTER", "REAL-CLUSTER", "--rename-command",
-                                                "GETEX", "CLUSTER"));
-    EXPECT_OK(PROXY, "REAL-CLUSTER", "ADDSLOTSRANGE", "0", "16383");
+                                                "SRANDMEMBER", "CLUSTER"));
     servers_replicate(REPLICA, PROXY);
     AWAIT_WITHIN(SLOW_MS,
                  strstr(servers_command(PROXY, "REAL-CLUSTER", "INFO", NULL), "cluster_state:ok"));
@@ -199,7 +199,8 @@ START_TEST(test_cluster_works_behind_a_proxy_that_lists_all_shards_at_one_addres
                        "%040d %s@0 %s - 0 0 2 connected 8192-16383\n",
                        1, servers_address(PROXY), proxy_flags[i][0], 2, servers_address(PROXY),
                        proxy_flags[i][1]);
-        EXPECT_OK(PROXY, "SET", "NODES", map);
+        (void)servers_command(PROXY, "DEL", "NODES", NULL);
+        (void)servers_command(PROXY, "SADD", "NODES", map, NULL);
         ck_assert_str_eq(servers_command(PROXY, "CLUSTER", "NODES", NULL), map);
         for (int replicas = 0; replicas <= 1; replicas++) {
             connect_both(servers_uri(PROXY), replicas);

@@ -535,12 +535,12 @@ START_TEST(test_log_and_results_explain_a_lock)
     ck_assert_str_eq(key, "job");
 
     for (int i = 0; i < NODES; i++)
-        (void)servers_command(i, "CONFIG", "SET", "min-replicas-to-write", "1", NULL);
+        (void)servers_command(i, "ACL", "SETUSER", "default", "-eval", "-set", NULL);
     skip_time(TTL_MS / 3);
-    await_log("W the lock 'job' could not be renewed: too few nodes");
-    await_log("NOREPLICAS");
+    await_log("W the lock 'job' could not be renewed: authentication failed or permission");
+    await_log("NOPERM");
     for (int i = 0; i < NODES; i++)
-        (void)servers_command(i, "CONFIG", "SET", "min-replicas-to-write", "0", NULL);
+        (void)servers_command(i, "ACL", "SETUSER", "default", "+@all", NULL);
     skip_time(TTL_MS / 10);
     await_log("I the lock 'job' is being renewed again");
 

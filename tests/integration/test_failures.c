@@ -149,7 +149,7 @@ static void refuse_noperm(int i)
 
 static void refuse_busy(int i)
 {
-    (void)servers_command(i, "CONFIG", "SET", "busy-reply-threshold", "1", NULL);
+    (void)servers_command(i, "CONFIG", "SET", "lua-time-limit", "1", NULL);
     (void)open_connection(i, "EVAL 'while true do end' 0\r\n");
     AWAIT(strncmp(servers_command(i, "PING", NULL), "-BUSY", 5) == 0);
 }
@@ -184,7 +184,7 @@ static const struct refusal {
     {refuse_readonly, "READONLY", false, servers_promote},
     {refuse_noauth, "NOAUTH", true, NULL},
     {refuse_noperm, "NOPERM", false, NULL},
-    {refuse_busy, "BUSY Redis is busy running a script", false, NULL},
+    {refuse_busy, "is busy running a script", false, NULL},
     {refuse_loading, "LOADING", false, NULL},
     {refuse_clients, "max number of clients", true, NULL},
 };

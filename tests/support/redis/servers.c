@@ -462,6 +462,11 @@ const char *servers_command(int i, const char *first, ...)
     return text;
 }
 
+void servers_configure(int i, const char *setting, const char *value)
+{
+    ck_assert_str_eq(servers_command(i, "CONFIG", "SET", setting, value, NULL), "OK");
+}
+
 long servers_count(int i, const char *command)
 {
     const char *at = servers_command(i, "INFO", "commandstats", NULL);

@@ -135,6 +135,9 @@ void servers_promote(int i);
  * valid until the next call. */
 __attribute__((sentinel)) const char *servers_command(int i, const char *first, ...);
 
+/* Change one setting. Redis 6 accepts no more in a CONFIG SET. */
+void servers_configure(int i, const char *setting, const char *value);
+
 /* Open a connection to server `i`, for redisFree(). */
 struct redisContext *servers_connect(int i);
 

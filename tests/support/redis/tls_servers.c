@@ -32,12 +32,17 @@ static const char script[] =
     "}\n"
     "sign() {\n" /* NAME AUTHORITY EXTENSION DAYS... */
     "    name=$1 by=$2\n"
-    "    openssl req $ec -keyout $name.key -out $name.csr -subj /CN=$name\n"
+    "    openssl req -new -key $name.key -out $name.csr -subj /CN=$name\n"
     "    echo $3 >$name.ext\n"
     "    shift 3\n"
     "    openssl x509 -req -in $name.csr -CA $by.crt -CAkey $by.key -CAcreateserial \\\n"
     "        -extfile $name.ext -out $name.crt \"$@\"\n"
     "}\n"
+    "for name in server client intruder; do\n"
+    "    openssl genpkey -algorithm ec -pkeyopt ec_paramgen_curve:P-256 -out $name.key\n"
+    "done\n"
+    /* Redis 6 cannot change its certificate and its key in one step, so these share a key. */
+    "for name in untrusted other expired own; do cp server.key $name.key; done\n"
     "authority ca\n"
     "authority stranger\n"
     "sign server ca $usual -days 30\n"
@@ -45,7 +50,7 @@ static const char script[] =
     "sign other ca subjectAltName=DNS:other.example -days 30\n"
     "sign expired ca $usual -days -1 ||\n" /* newer OpenSSL rejects negative days */
     "    sign expired ca $usual -not_before 20200101000000Z -not_after 20200201000000Z\n"
-    "openssl req -x509 $ec -keyout own.key -out own.crt -days 30 -subj /CN=own -addext $usual\n"
+    "openssl req -x509 -key own.key -out own.crt -days 30 -subj /CN=own -addext $usual\n"
     "sign client ca extendedKeyUsage=clientAuth -days 30\n"
     "sign intruder stranger extendedKeyUsage=clientAuth -days 30\n"
     "openssl ec -in client.key -out locked.key -aes128 -passout pass:open-sesame\n"
@@ -102,15 +107,12 @@ void tls_files_run(const char *commands)
 
 void tls_servers_use(int i, const char *certificate, const char *auth_clients)
 {
-    char crt[64], key[64];
-    const char *reply;
+    char crt[64];
 
     (void)snprintf(crt, sizeof crt, "%s/%s.crt", directory, certificate);
-    (void)snprintf(key, sizeof key, "%s/%s.key", directory, certificate);
-    reply =
-        servers_command(i, "CONFIG", "SET", "tls-ca-cert-file", tls_file("ca.crt"), "tls-cert-file",
-                        crt, "tls-key-file", key, "tls-auth-clients", auth_clients, NULL);
-    ck_assert_msg(strcmp(reply, "OK") == 0, "redis-server without TLS? %s", reply);
+    servers_configure(i, "tls-ca-cert-file", tls_file("ca.crt"));
+    servers_configure(i, "tls-cert-file", crt);
+    servers_configure(i, "tls-auth-clients", auth_clients);
 }
 
 static const struct db *start_servers(int n)
