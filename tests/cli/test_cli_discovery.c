@@ -61,6 +61,7 @@ START_TEST(test_sentinel_password_file_is_read_again)
     char uri[128], path[64], replacement[64];
 
     servers_start_sentinel(0, 1);
+    REQUIRE_SENTINEL_ACL(1);
     EXPECT_OK(1, "ACL", "SETUSER", "finder", "on", ">" DRIVER_PASSWORD, "+@all");
     (void)snprintf(uri, sizeof uri, "redis+sentinel://%s/locks?sentinel_user=finder",
                    servers_address(1));
@@ -84,6 +85,7 @@ START_TEST(test_sentinel_password_file_is_no_reason_to_wait_for_the_primary)
     char uri[128], path[64];
 
     servers_start_sentinel(0, 1);
+    REQUIRE_SENTINEL_ACL(1);
     EXPECT_OK(1, "ACL", "SETUSER", "finder", "on", ">" DRIVER_PASSWORD, "+@all");
     EXPECT_OK(0, "CONFIG", "SET", "requirepass", "other");
     (void)snprintf(uri, sizeof uri, "redis+sentinel://%s/locks?sentinel_user=finder",

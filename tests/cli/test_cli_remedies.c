@@ -338,16 +338,12 @@ START_TEST(test_raising_maxclients_removes_the_finding)
 }
 END_TEST
 
-/* Loading takes a minute unless the delay is removed. The server replies after each key. */
 START_TEST(test_waiting_for_a_loading_node_removes_the_finding)
 {
-    static const char *const arguments[] = {"--enable-debug-command", "yes", NULL};
-
-    servers_start_with(1, arguments);
+    servers_start(1);
     export_uris(1);
-    (void)servers_command(0, "DEBUG", "POPULATE", "3000", "key", "1024", NULL);
-    (void)servers_command(0, "CONFIG", "SET", "rdbcompression", "no", "key-load-delay", "20000",
-                          "loading-process-events-interval-bytes", "1024", NULL);
+    REQUIRE_SETTING(0, SERVERS_LOADING_INTERVAL);
+    servers_slow_down_loading(0);
     expect_advice("redis-cli -u $A DEBUG RELOAD >/dev/null 2>&1 & " AWAIT_INFO("^loading:1") DOCTOR,
                   "wait until the node has loaded");
     expect_fixed(CONFIG("key-load-delay 0") AWAIT_INFO("^loading:0") DOCTOR,
@@ -359,6 +355,7 @@ START_TEST(test_raising_the_node_timeout_removes_the_finding)
 {
     servers_start(1);
     export_uris(1);
+    REQUIRE_WRITE_PAUSE(0);
     expect_advice(
         "redis CLIENT PAUSE 60000 WRITE; \"$CLI\" doctor --connect-timeout 10m --node-timeout 20ms",
         "raise --node-timeout");

@@ -157,6 +157,7 @@ END_TEST
 START_TEST(test_denied_discovery_ends_the_wait)
 {
     servers_start_sentinel(0, 1);
+    REQUIRE_SENTINEL_ACL(1);
     EXPECT_OK(1, "ACL", "SETUSER", "default", "-sentinel");
     use_uri(servers_sentinel_uri());
     EXPECT_EXIT(MISCONFIGURED, "run", "sync", "--", "true");
@@ -190,6 +191,7 @@ START_TEST(test_sentinels_have_their_own_credentials)
     char uri[256];
 
     servers_start_sentinel(0, 1);
+    REQUIRE_SENTINEL_ACL(1);
     EXPECT_OK(PRIMARY, "ACL", "SETUSER", "app", "on", ">data", "~*", "+@all");
     EXPECT_OK(1, "ACL", "SETUSER", "finder", "on", ">" DRIVER_PASSWORD,
               "+sentinel|get-master-addr-by-name");
@@ -242,6 +244,7 @@ START_TEST(test_errors_name_the_primary_or_the_sentinel_that_failed)
     expect_server("'sync': cannot reach ", PRIMARY, ": connect: ");
     ck_assert_int_ne(RUN(&driver, "doctor"), 0);
     expect_server("error    ", PRIMARY, ": no connection");
+    REQUIRE_SENTINEL_ACL(1);
     EXPECT_OK(1, "ACL", "SETUSER", "default", "-sentinel");
     EXPECT_EXIT(NO_QUORUM, "acquire", "-n", "sync");
     expect_server("'sync': cannot reach ", 1, ": Sentinel: NOPERM");
@@ -442,6 +445,7 @@ START_TEST(test_timeout_names_the_shard)
     redlock_lock *lock;
 
     start_cluster(3, 0);
+    REQUIRE_WRITE_PAUSE(HOME);
     options.connect_timeout_ms = 60000;
     options.node_timeout_ms = _i == 0 ? 20 : 60000;
     ck_assert_int_eq(redlock_client_new(servers_uri(AWAY), &options, &client, NULL), REDLOCK_OK);

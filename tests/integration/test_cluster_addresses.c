@@ -136,6 +136,8 @@ START_TEST(test_cluster_works_through_tls_with_host_names)
 
     if (!REDLOCK__HAS_TLS)
         SKIP("built without TLS");
+    servers_start(1);
+    REQUIRE_SETTING(0, "cluster-announce-hostname");
     tls_files_make();
     tls_files_run("echo subjectAltName=DNS:localhost >named.ext\n"
                   "openssl x509 -req -in server.csr -CA ca.crt -CAkey ca.key -extfile named.ext "

@@ -156,12 +156,6 @@ static void refuse_busy(int i)
 
 static void refuse_loading(int i)
 {
-    /* Loading takes a minute. Each value fills an event interval, so replies stay prompt. */
-    (void)servers_command(i, "DEBUG", "POPULATE", "3000", "key", "1024", NULL);
-    (void)servers_command(i, "CONFIG", "SET", "rdbcompression", "no", NULL);
-    (void)servers_command(i, "CONFIG", "SET", "key-load-delay", "20000", NULL);
-    (void)servers_command(i, "CONFIG", "SET", "loading-process-events-interval-bytes", "1024",
-                          NULL);
     (void)open_connection(i, "DEBUG RELOAD\r\n");
     await_error(i, "-LOADING");
 }
@@ -203,17 +197,17 @@ static int nodes_failed_with(const redlock_node_result *nodes, int n, const char
 /* Locking works with up to two failing servers. With three, the result must not be REDLOCK_BUSY. */
 START_TEST(test_server_errors_are_reported_per_node)
 {
-    char dir[] = "/tmp/redlock-test-XXXXXX", dump[64];
-    const char *arguments[] = {"--enable-debug-command", "local", "--dir", dir, NULL};
+    static const char *const unwritable[] = {"--dir", "/proc", NULL};
     const struct refusal *refusal = &refusals[_i];
     bool fails_handshake = refusal->make == refuse_loading || refusal->make == refuse_busy;
     struct lock_request request = lock_request(20000, 0);
     redlock_node_result now[N];
 
-    ck_assert_ptr_nonnull(mkdtemp(dir));
-    if (refusal->make == refuse_misconf)
-        arguments[3] = "/proc";
-    servers_start_with(N, arguments);
+    servers_start_with(N, refusal->make == refuse_misconf ? unwritable : NULL);
+    for (int i = 0; refusal->make == refuse_loading && i < 3; i++) {
+        REQUIRE_SETTING(i, SERVERS_LOADING_INTERVAL);
+        servers_slow_down_loading(i);
+    }
     for (int bad = 0; bad < 3; bad++) {
         redlock_client *client = NULL;
         redlock_lock *lock;
@@ -251,9 +245,6 @@ START_TEST(test_server_errors_are_reported_per_node)
         redlock_client_free(client);
     }
     servers_stop();
-    (void)snprintf(dump, sizeof dump, "%s/dump.rdb", dir);
-    (void)unlink(dump);
-    (void)rmdir(dir);
 }
 END_TEST
 

@@ -263,6 +263,7 @@ END_TEST
 
 START_TEST(test_read_only_counter_prevents_a_grant)
 {
+    REQUIRE_COMMAND("read-only key permissions", 0, "ACL", "SETUSER", "reader", "%R~*");
     COMMAND("SET", "counter", F1);
     ck_assert_str_eq(COMMAND("ACL", "SETUSER", "default", "resetkeys", "~lock", "%R~counter"),
                      "OK");

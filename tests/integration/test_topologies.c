@@ -154,6 +154,7 @@ START_TEST(test_outdated_sentinel_does_not_hold_the_client_back)
     };
 
     start_and_connect(WITH_SENTINELS);
+    REQUIRE_SENTINEL_ACL(OUTDATED);
     AWAIT(node_health(client, 0).sentinels_answering == 3);
     /* A Sentinel learns of a failover from messages that reach it directly or through a server. */
     servers_command(OUTDATED, "ACL", "SETUSER", "default", "-publish", NULL);

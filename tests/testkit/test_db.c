@@ -164,7 +164,16 @@ static void check_reset(void)
 
 static void check_clients_cannot_reach_other_files(void)
 {
+    redisReply *setting;
+    bool can_protect;
+
     OK(db_reset(db, PERSIST_NONE));
+    setting = db_command(db, 1, "CONFIG GET enable-protected-configs");
+    ck_assert_ptr_nonnull(setting);
+    can_protect = setting->elements > 0;
+    freeReplyObject(setting);
+    if (!can_protect)
+        SKIP("the server lacks enable-protected-configs");
     ck_assert_int_eq(db_execute(db, 1, "CONFIG SET dir /"), -1);
     assert_contains(db_error(db), "protected config");
     ck_assert_int_eq(db_execute(db, 1, "DEBUG SLEEP 0"), -1);

@@ -64,8 +64,8 @@ START_TEST(test_link_reaches_another_address)
     char uri[128];
 
     servers_start_with(1, SUBPROCESS_ARGS("--bind", "127.0.0.1", "127.0.0.2"));
-    if (strstr(servers_command(0, "CLIENT", "LIST", NULL), "laddr=") == NULL)
-        SKIP("needs Redis 6.2 or later");
+    REQUIRE_FEATURE(strstr(servers_command(0, "CLIENT", "LIST", NULL), "laddr="),
+                    "laddr in CLIENT LIST");
     (void)snprintf(uri, sizeof uri, "redis://127.0.0.2:%d", servers_port(0));
     assert_lock_through_link(uri, "laddr=127.0.0.2:", "db0:keys=1");
 }

@@ -357,6 +357,19 @@ void servers_restart_with(int i, const char *const *arguments)
     set_arguments(usual);
 }
 
+void servers_slow_down_loading(int i)
+{
+    if (servers_has_setting(i, "enable-debug-command")) {
+        servers_kill(i);
+        servers_restart_with(i, SUBPROCESS_ARGS("--enable-debug-command", "local"));
+    }
+    /* Each value fills an interval, so the server replies after each key. */
+    ck_assert_str_eq(servers_command(i, "DEBUG", "POPULATE", "3000", "key", "1024", NULL), "OK");
+    servers_configure(i, SERVERS_LOADING_INTERVAL, "1024");
+    servers_configure(i, "rdbcompression", "no");
+    servers_configure(i, "key-load-delay", "20000");
+}
+
 void servers_suspend(int i)
 {
     ASSERT_DB(db_pause(db, NODE(i)));
@@ -460,6 +473,11 @@ const char *servers_command(int i, const char *first, ...)
     freeReplyObject(reply);
     redisFree(connection);
     return text;
+}
+
+bool servers_has_setting(int i, const char *setting)
+{
+    return servers_command(i, "CONFIG", "GET", setting, NULL)[0] != '\0';
 }
 
 void servers_configure(int i, const char *setting, const char *value)

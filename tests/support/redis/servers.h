@@ -57,6 +57,19 @@ bool servers_require_version(int version);
             return;                                                                                \
     } while (0)
 
+/* Skip the test unless `is_present`, which must come from asking the server. */
+#define REQUIRE_FEATURE(is_present, name)                                                          \
+    do {                                                                                           \
+        if (!(is_present))                                                                         \
+            SKIP("the server lacks %s", name);                                                     \
+    } while (0)
+/* Run a command on server `i`, and skip the test if it fails. */
+#define REQUIRE_COMMAND(name, i, ...)                                                              \
+    REQUIRE_FEATURE(servers_command(i, __VA_ARGS__, NULL)[0] != '-', name)
+#define REQUIRE_SETTING(i, setting) REQUIRE_FEATURE(servers_has_setting(i, setting), setting)
+#define REQUIRE_SENTINEL_ACL(i) REQUIRE_COMMAND("ACLs in Sentinel", i, "ACL", "WHOAMI")
+#define REQUIRE_WRITE_PAUSE(i) REQUIRE_COMMAND("CLIENT PAUSE WRITE", i, "CLIENT", "UNPAUSE")
+
 /* Start `n` servers without persistence and wait until they reply. */
 void servers_start(int n);
 /* Start `n` servers with additional NULL-terminated `arguments`, which must outlive the servers. */
@@ -109,6 +122,10 @@ void servers_kill(int i);
 void servers_restart(int i);
 /* Call servers_restart(), this once with `arguments` in place of those of servers_start_with(). */
 void servers_restart_with(int i, const char *const *arguments);
+/* Prepare a server so that DEBUG RELOAD takes a minute, during which it replies promptly. This may
+ * restart it. Needs the setting SERVERS_LOADING_INTERVAL. */
+void servers_slow_down_loading(int i);
+#define SERVERS_LOADING_INTERVAL "loading-process-events-interval-bytes"
 /* Pause a server with SIGSTOP. Its connections stay open. */
 void servers_suspend(int i);
 /* Resume a paused server. */
@@ -135,6 +152,8 @@ void servers_promote(int i);
  * valid until the next call. */
 __attribute__((sentinel)) const char *servers_command(int i, const char *first, ...);
 
+/* Return whether a server knows a setting. */
+bool servers_has_setting(int i, const char *setting);
 /* Change one setting. Redis 6 accepts no more in a CONFIG SET. */
 void servers_configure(int i, const char *setting, const char *value);
 
