@@ -283,18 +283,13 @@ END_TEST
 START_TEST(test_baseline_prefers_a_native_release)
 {
     servers_start(1);
-    if (strcmp(servers_command(0, "DELIFEQ", "key", "value", NULL), "0") == 0)
-        SKIP("needs a server without DELIFEQ");
-    servers_stop();
-
     /* UNLINK deletes the key and replies like DELIFEQ, which older servers lack. */
-    servers_start_with(1, SUBPROCESS_ARGS("--rename-command", "UNLINK", "DELIFEQ"));
+    if (servers_command(0, "DELIFEQ", "key", "value", NULL)[0] == '-')
+        servers_start_with(1, SUBPROCESS_ARGS("--rename-command", "UNLINK", "DELIFEQ"));
+    servers_reset_counts();
     START("--node", servers_uri(0), "cycle");
     finish_with(0);
-
-    const char *stats = servers_command(0, "INFO", "commandstats", NULL);
-    assert_contains(stats, "cmdstat_unlink:");
-    ck_assert_ptr_null(strstr(stats, "cmdstat_unlink:calls=1,"));
+    ck_assert_int_gt(servers_count(0, "unlink") + servers_count(0, "delifeq"), 1);
 }
 END_TEST
 

@@ -23,7 +23,7 @@ enum {
 };
 
 static struct driver driver, waiter, service;
-static char config_path[64], state_path[64];
+static char config_path[64];
 
 static void set_up(void)
 {
@@ -44,7 +44,6 @@ static void tear_down(void)
         (void)driver_wait(&service);
     }
     (void)unlink(config_path);
-    (void)unlink(state_path);
     servers_stop();
 }
 
@@ -311,8 +310,6 @@ END_TEST
 
 START_TEST(test_disabled_eval_is_not_blamed_on_permissions)
 {
-    if (servers_command(PRIMARY, "SET", "k", "a", "IFEQ", "b", NULL) == NULL)
-        SKIP("this server does not need EVAL");
     servers_start_with(1, ARGS("--rename-command", "EVAL", ""));
     use_node(PRIMARY, "");
     ck_assert_int_ne(RUN(&driver, "doctor", "--fence", "--sample", "1ms"), 0);
