@@ -162,8 +162,9 @@ static void refuse_loading(int i)
 
 static void refuse_clients(int i)
 {
-    (void)servers_command(i, "CONFIG", "SET", "maxclients", "1", NULL);
-    (void)open_connection(i, "PING\r\n");
+    char reply;
+
+    ck_assert_int_eq(read(open_connection(i, "CONFIG SET maxclients 1\r\n"), &reply, 1), 1);
     await_error(i, "-ERR max number of clients");
 }
 
