@@ -277,7 +277,7 @@ START_TEST(test_unusable_cluster_is_explained)
     driver_assert_output(&driver, "strict mode does not support Redis Cluster");
     use_node(SERVICE, "/1");
     EXPECT_EXIT(MISCONFIGURED, "run", "-n", "k", "--", "true");
-    driver_assert_output(&driver, "SELECT is not allowed in cluster mode");
+    driver_assert_output(&driver, servers_command(SERVICE, "SELECT", "1", NULL) + strlen("-"));
 
     (void)servers_command(SERVICE, "ACL", "SETUSER", "default", "-info", NULL);
     use_node(SERVICE, "");

@@ -323,7 +323,7 @@ START_TEST(test_missing_database_ends_the_wait)
     (void)snprintf(uri, sizeof uri, "redis://%s/99", servers_address(0));
     use_uri(uri);
     EXPECT_EXIT(MISCONFIGURED, "run", "sync", "--", "true");
-    driver_assert_output(&driver, _i == 0 ? "DB index is out of range" : "not allowed in cluster");
+    driver_assert_output(&driver, servers_command(0, "SELECT", "99", NULL) + strlen("-"));
 }
 END_TEST
 
