@@ -169,7 +169,17 @@ static const struct {
 
 START_TEST(test_missing_permission)
 {
+    bool has_fallback =
+        strstr(permissions[_i].text, "+pexpire") && servers_has_native_extend(FAULTY);
+
     change_acl(FAULTY, permissions[_i].rule);
+    if (has_fallback) {
+        /* Strict mode itself needs EVAL. */
+        ck_assert_int_eq(RUN(&driver, "doctor"), strcmp(permissions[_i].rule, "-eval") == 0);
+        ck_assert_int_eq(driver_count(driver.out.bytes, "cannot extend"), 0);
+        return;
+    }
+    servers_deny_native_release(FAULTY);
     ck_assert_int_eq(RUN(&driver, "doctor", "--json"), permissions[_i].status);
     expect_finding(permissions[_i].level, permissions[_i].id, FAULTY);
     driver_assert_output(&driver, permissions[_i].text);

@@ -178,7 +178,7 @@ START_TEST(test_documented_permissions_are_sufficient)
     driver_set_nodes(list, N);
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "1m", "--prefix", "app:", "standard"), 0);
     for (int i = 0; i < N; i++)
-        servers_assert_only_config_was_denied(i);
+        servers_assert_only_optional_denials(i);
     driver_use_strict_mode(N, "1m");
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "1m", "--prefix", "app:", "--fence", "k"), 0);
     ck_assert_int_gt(take_fence(ticket), YEAR_2020_US);

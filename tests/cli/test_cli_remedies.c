@@ -272,7 +272,7 @@ START_TEST(test_the_documented_user_can_do_everything_but_read_the_settings)
                  "redlock run --ttl 10m app:k true & " AWAIT_INFO(
                      "blocked_clients:1") "redlock release app:k $(cat $FILE); wait $!",
                  "NOPERM");
-    servers_assert_only_config_was_denied(0);
+    servers_assert_only_optional_denials(0);
     expect_advice(AS_USER "redis-cli -u $REDLOCK_NODES CONFIG GET requirepass", "NOPERM");
 }
 END_TEST

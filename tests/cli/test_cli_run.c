@@ -430,8 +430,10 @@ static int skip_to_exit(void)
 
 START_TEST(test_failed_release_is_reported)
 {
-    for (int i = 0; i < N; i++)
+    for (int i = 0; i < N; i++) {
+        servers_deny_native_release(i);
         servers_command(i, "ACL", "SETUSER", "default", "-del", NULL);
+    }
     ck_assert_int_eq(RUN(&driver, "run", "k", "--", "sh", "-c", "exit 4"), 4);
     driver_assert_output(&driver, "'k' could not be released");
     driver_assert_output(&driver, "grant +eval");

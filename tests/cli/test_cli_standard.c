@@ -182,8 +182,9 @@ START_TEST(test_run_refuses_a_lock_that_it_cannot_renew)
 {
     start_three();
     deny_scripts();
-    if (servers_command(0, "SET", "k", "a", "IFEQ", "b", NULL) == NULL)
-        SKIP("this server does not need scripts");
+    /* Without INFO, the client does not know that it could extend natively. */
+    for (int i = 0; i < 3 && servers_has_native_extend(i); i++)
+        servers_command(i, "ACL", "SETUSER", "default", "-info", NULL);
     ck_assert_int_eq(RUN(&driver, "run", "--ttl", "1h", "k", "echo", "ran"), MISCONFIGURED);
     ck_assert_str_eq(driver.out.bytes, "");
     driver_assert_output(&driver, "the command was not started");

@@ -632,14 +632,8 @@ START_TEST(test_documented_permissions_suffice_with_tls_and_a_migration)
     AWAIT(servers_blocked(1) == 1);
     EXPECT_EXIT(0, "release", TRUSTING, "{c}", ticket);
     ck_assert_int_eq(driver_wait(&owner), 0);
-    for (int i = 0; i < servers_total(); i++) { /* CONFIG and native releases are optional. */
-        const char *log = servers_command(i, "ACL", "LOG", NULL);
-
-        ck_assert_msg(driver_count(log, "object\n") == driver_count(log, "object\ndelex\n") +
-                                                           driver_count(log, "object\ndelifeq\n") +
-                                                           driver_count(log, "object\nconfig"),
-                      "%.900s", log);
-    }
+    for (int i = 0; i < servers_total(); i++)
+        servers_assert_only_optional_denials(i);
 }
 END_TEST
 

@@ -212,7 +212,7 @@ START_TEST(test_wait_ending_mid_attempt_reports_the_previous_cause)
     client = new_client(uris, N, &options);
     AWAIT(is_idle_with_nodes(client, N)); /* the first attempt must reach every node */
     for (int i = 0; i < 3; i++)           /* hold replies from the first release onwards */
-        proxy_set_at(proxies[i], "EVAL", 1, PROXY_REPLIES, PROXY_HOLD);
+        proxy_set_at(proxies[i], servers_release_command(0), 1, PROXY_REPLIES, PROXY_HOLD);
     assert_rc(try_lock(client, &request), REDLOCK_TIMED_OUT);
     assert_rc(test_error()->cause, REDLOCK_BUSY);
     ck_assert_uint_eq(stats_of(client).attempts, 2);

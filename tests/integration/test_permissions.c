@@ -53,10 +53,10 @@ static void grant_all(const char *except)
         grant_permissions(i, except);
 }
 
-static void assert_only_config_was_denied(void)
+static void assert_only_optional_denials(void)
 {
     for (int i = 0; i < N; i++)
-        servers_assert_only_config_was_denied(i);
+        servers_assert_only_optional_denials(i);
 }
 
 START_TEST(test_required_permissions_are_sufficient)
@@ -84,7 +84,7 @@ START_TEST(test_required_permissions_are_sufficient)
     skip_time_holding(client, lock, QUARANTINE_MS);
     AWAIT(node_can_vote(client, 0) && marker_is_current(0));
     restore_margin(lock);
-    assert_only_config_was_denied();
+    assert_only_optional_denials();
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     redlock_client_free(client);
 }
@@ -170,7 +170,7 @@ START_TEST(test_documented_rules_allow_fencing)
     outlast_quarantines(client);
     assert_rc(try_lock(client, &request), REDLOCK_OK);
     AWAIT(is_idle_with_nodes(client, N));
-    assert_only_config_was_denied();
+    assert_only_optional_denials();
     redlock_client_free(client);
 }
 END_TEST

@@ -271,7 +271,7 @@ START_TEST(test_documented_permissions_allow_wake_ups)
     ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_OK);
     AWAIT(redlock_is_held(awaited));
     ck_assert_int_eq(servers_count(0, "lpush"), 1);
-    servers_assert_only_config_was_denied(0);
+    servers_assert_only_optional_denials(0);
     redlock_client_free(other);
     redlock_client_free(client);
 }

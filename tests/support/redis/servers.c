@@ -475,6 +475,26 @@ const char *servers_command(int i, const char *first, ...)
     return text;
 }
 
+bool servers_has_native_extend(int i)
+{
+    return servers_command(i, "SET", "no such key", "a", "IFEQ", "b", NULL) == NULL;
+}
+
+const char *servers_release_command(int i)
+{
+    if (strstr(servers_command(i, "COMMAND", "INFO", "delifeq", NULL), "delifeq") != NULL)
+        return "DELIFEQ";
+    if (strstr(servers_command(i, "COMMAND", "INFO", "delex", NULL), "delex") != NULL)
+        return "DELEX";
+    return "EVAL";
+}
+
+void servers_deny_native_release(int i)
+{
+    (void)servers_command(i, "ACL", "SETUSER", "default", "-delifeq", NULL);
+    (void)servers_command(i, "ACL", "SETUSER", "default", "-delex", NULL);
+}
+
 bool servers_has_setting(int i, const char *setting)
 {
     return servers_command(i, "CONFIG", "GET", setting, NULL)[0] != '\0';
@@ -501,15 +521,17 @@ long servers_count(int i, const char *command)
     return calls;
 }
 
-void servers_assert_only_config_was_denied(int i)
+void servers_assert_only_optional_denials(int i)
 {
     const char *log = servers_command(i, "ACL", "LOG", NULL);
 
     ck_assert_msg(strstr(log, "reason\nkey") == NULL, "%.900s", log);
-    for (const char *entry = strstr(log, "reason\ncommand"); entry != NULL;
-         entry = strstr(entry + 1, "reason\ncommand"))
-        ck_assert_msg(strstr(entry, "object\n") == strstr(entry, "object\nconfig"), "%.900s",
-                      entry);
+    for (const char *at = log; (at = strstr(at, "reason\ncommand")) != NULL;) {
+        at = strstr(at, "object\n") + strlen("object\n");
+        ck_assert_msg(at == strstr(at, "config") || at == strstr(at, "delex\n") ||
+                          at == strstr(at, "delifeq\n"),
+                      "%.900s", at);
+    }
 }
 
 long servers_count_all(const char *command)

@@ -152,6 +152,13 @@ void servers_promote(int i);
  * valid until the next call. */
 __attribute__((sentinel)) const char *servers_command(int i, const char *first, ...);
 
+/* Return whether a server has SET IFEQ, with which a client can extend without a script. */
+bool servers_has_native_extend(int i);
+/* Return the command with which a client releases a lock that has no waiters, in upper case. */
+const char *servers_release_command(int i);
+/* Deny the default user the commands that release without a script, if the server has any. */
+void servers_deny_native_release(int i);
+
 /* Return whether a server knows a setting. */
 bool servers_has_setting(int i, const char *setting);
 /* Change one setting. Redis 6 accepts no more in a CONFIG SET. */
@@ -172,8 +179,8 @@ long servers_blocked(int i);
 /* Return the sum of servers_blocked() over all servers. */
 long servers_blocked_all(void);
 
-/* Assert that a server's ACL has denied no key, and no command except the optional CONFIG GET. */
-void servers_assert_only_config_was_denied(int i);
+/* Assert that a server's ACL has denied no key, and no command but CONFIG GET, DELEX or DELIFEQ. */
+void servers_assert_only_optional_denials(int i);
 
 /* Return the server's strict-mode marker, or "". The text is valid until the next command. */
 const char *servers_marker(int i);
