@@ -145,7 +145,7 @@ static void check_reset(void)
         OK(db_execute(db, i, "SET here %u", i));
         ck_assert_int_eq(db_state(db, i), NODE_UP);
     }
-    clock_plan_step(db_clock(db, 2), -HOUR_S * CLOCK_NS_PER_S);
+    db_step_clock(db, 2, -HOUR_S * CLOCK_NS_PER_S);
     OK(db_execute(db, 2, "CONFIG SET maxmemory-policy allkeys-lru"));
     query_run_id(2, before);
     OK(db_kill(db, 1));
@@ -280,7 +280,7 @@ static void check_clock_step(void)
 {
     OK(db_reset(db, PERSIST_NONE));
     OK(db_execute(db, 1, "SET key value PX 60000"));
-    clock_plan_step(db_clock(db, 1), HOUR_S * CLOCK_NS_PER_S);
+    db_step_clock(db, 1, HOUR_S * CLOCK_NS_PER_S);
     assert_clock_offset(1, HOUR_S);
     assert_clock_offset(2, 0);
     ck_assert_int_eq(query_integer(1, "EXISTS key"), 0);

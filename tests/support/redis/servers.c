@@ -395,7 +395,7 @@ void servers_erase_data(int i)
 void servers_clock_step(int i, int64_t ms)
 {
     ck_assert_ptr_nonnull(db_clock(db, NODE(i)));
-    clock_plan_step(db_clock(db, NODE(i)), ms * CLOCK_NS_PER_MS);
+    db_step_clock(db, NODE(i), ms * CLOCK_NS_PER_MS);
 }
 
 void servers_clock_rate(int i, int64_t ppm)

@@ -102,6 +102,8 @@ const char *db_tls_uri(const struct db *db, unsigned node); /* needs options.tls
 const char *db_data_directory(const struct db *db, unsigned node);
 pid_t db_pid(const struct db *db, unsigned node);                /* 0 without a local process */
 struct clock_plan *db_clock(const struct db *db, unsigned node); /* NULL if the clock is real */
+/* Step the node's clock, and return when the server's next command will see the new time. */
+void db_step_clock(struct db *db, unsigned node, int64_t ns);
 enum node_state db_state(struct db *db, unsigned node);
 
 /* ---- connections ---- */

@@ -12,6 +12,7 @@
 #include <string.h>
 
 enum {
+    CLOCK_CACHE_MS = 2, /* Valkey 9.1 may notice a step of its clock a millisecond late */
     CLOCK_TEST_STEP_S = 3600
 };
 
@@ -178,13 +179,19 @@ static int reset_nodes(struct db *db, uint32_t set)
     return db_restart_set(db, set, RESTART_EMPTY);
 }
 
+void db_step_clock(struct db *db, unsigned node, int64_t ns)
+{
+    clock_plan_step(db_clock(db, node), ns);
+    clock_sleep_ns(CLOCK_CACHE_MS * CLOCK_NS_PER_MS);
+}
+
 /* Check that clock faults take effect, using node 1, and then reset that node. */
 static int verify_clocks(struct db *db)
 {
     redisReply *reply;
     bool stepped;
 
-    clock_plan_step(db_clock(db, 1), CLOCK_TEST_STEP_S * CLOCK_NS_PER_S);
+    db_step_clock(db, 1, CLOCK_TEST_STEP_S * CLOCK_NS_PER_S);
     reply = db_command(db, 1, "TIME");
     if (reply == NULL)
         return -1;
