@@ -466,6 +466,9 @@ END_TEST
 START_TEST(test_error_explains_a_shard_without_an_address)
 {
     start_cluster(3, 0);
+    /* Otherwise Valkey declares the whole cluster down. */
+    for (int i = 0; i < servers_total(); i++)
+        servers_configure(i, "cluster-require-full-coverage", "no");
     EXPECT_OK(HOME, "CLUSTER", "RESET", "HARD");
     AWAIT_WITHIN(DRIVER_TIMEOUT_MS,
                  strstr(servers_command(AWAY, "CLUSTER", "NODES", NULL), "noaddr") != NULL);
