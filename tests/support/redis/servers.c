@@ -402,6 +402,10 @@ void servers_clock_rate(int i, int64_t ppm)
 {
     ck_assert_ptr_nonnull(db_clock(db, NODE(i)));
     clock_plan_rate(db_clock(db, NODE(i)), ppm);
+    /* Valkey 9.1 adds less than a millisecond to a reading, so stop at the start of one. */
+    if (ppm == CLOCK_STOPPED_PPM)
+        db_step_clock(db, NODE(i),
+                      CLOCK_NS_PER_MS - clock_plan_now(db_clock(db, NODE(i))) % CLOCK_NS_PER_MS);
 }
 
 void servers_replicate(int i, int of)
