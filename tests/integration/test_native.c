@@ -26,8 +26,8 @@ enum {
     OTHER_OWNER
 };
 
-static const struct flavour {
-    const char *name; /* NULL for the system's redis-server */
+static struct flavour {
+    const char *name; /* NULL for the system's redis-server, which start() asks for its commands */
     bool extend;
     const char *release; /* native release command, or NULL if there is none */
 } flavours[] = {{NULL, false, NULL},        {"redis-6.0", false, NULL},
@@ -45,6 +45,13 @@ static bool start(const struct flavour *flavour)
     if (!servers_require(flavour->name))
         return false;
     servers_start(N);
+    if (flavour == &flavours[0]) {
+        flavours[0].extend = servers_has_native_extend(0);
+        if (strcmp(servers_release_command(0), "DELIFEQ") == 0)
+            flavours[0].release = "delifeq";
+        else if (strcmp(servers_release_command(0), "DELEX") == 0)
+            flavours[0].release = "delex";
+    }
     return true;
 }
 
@@ -370,8 +377,7 @@ START_TEST(test_denied_native_command_falls_back_to_a_script)
 
     if (!start(flavour))
         return;
-    if (flavour->release == NULL)
-        SKIP("this server version has no native release command");
+    REQUIRE_FEATURE(flavour->release != NULL, "DELEX and DELIFEQ");
     (void)snprintf(acl_rule, sizeof acl_rule, "-%s", flavour->release);
     client = client_without(acl_rule);
     servers_reset_counts();
