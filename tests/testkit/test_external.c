@@ -88,6 +88,7 @@ START_TEST(test_faults_are_refused_and_nothing_is_written)
     int commands = 0;
 
     servers_start(1);
+    servers_reset_counts();
     db = open_external(servers_uri(0));
     ck_assert_msg(db != NULL, "%s", error);
     ck_assert_int_eq(db_reset(db, PERSIST_ALWAYS), 0);
@@ -107,7 +108,8 @@ START_TEST(test_faults_are_refused_and_nothing_is_written)
     stats = servers_command(0, "INFO", "commandstats", NULL);
     for (; (stats = strstr(stats, "cmdstat_")) != NULL; stats++)
         commands++;
-    ck_assert_int_eq(commands, 2); /* PING and INFO */
+    ck_assert_int_eq(commands, 3); /* PING, INFO and the test's CONFIG RESETSTAT */
+    ck_assert_int_eq(servers_count(0, "config"), 1);
 }
 END_TEST
 
