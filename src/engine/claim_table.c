@@ -260,16 +260,14 @@ static void apply_event_to_claim(struct redlock__claim_table *claims, struct red
                                  uint32_t nodes, const struct redlock__conn_event *event,
                                  int64_t now_ns)
 {
-    bool is_set =
-        event->tag.command == REDLOCK__CMD_SET || event->tag.command == REDLOCK__CMD_FENCE_ACQUIRE;
-
     switch (event->result) {
     case REDLOCK__RESULT_REPLY:
     case REDLOCK__RESULT_LATE:
         apply_reply_to_claim(claims, claim, nodes, event, now_ns);
         break;
     case REDLOCK__RESULT_DROPPED:
-        redlock__claim_handle_disconnect(claim, redlock__first_node(nodes), is_set, event->written);
+        redlock__claim_handle_disconnect(claim, redlock__first_node(nodes), event->tag.command,
+                                         event->written);
         /* A cluster stays connected while a member reconnects or is down. */
         if (claim->abandoned && event->reconnecting)
             redlock__claim_table_send_due_releases(claims, claim, now_ns);

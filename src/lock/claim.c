@@ -192,10 +192,12 @@ void redlock__claim_handle_data_loss(struct redlock__claim *claim, uint32_t node
     claim->distrusted |= claim->set_pending & claim->reorderable & redlock__node_bit(node);
 }
 
-void redlock__claim_handle_disconnect(struct redlock__claim *claim, uint32_t node, bool is_set,
-                                      bool written)
+void redlock__claim_handle_disconnect(struct redlock__claim *claim, uint32_t node,
+                                      enum redlock__command command, bool written)
 {
-    if (claim->abandoned)
+    bool is_set = command == REDLOCK__CMD_SET || command == REDLOCK__CMD_FENCE_ACQUIRE;
+
+    if (command == REDLOCK__CMD_RELEASE)
         claim->in_flight &= ~redlock__node_bit(node);
     if (is_set && !written)
         claim->set_pending &= ~redlock__node_bit(node);

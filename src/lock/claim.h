@@ -162,11 +162,11 @@ void redlock__claim_handle_late_set(struct redlock__claim *claim, uint32_t node)
  * a SET from another connection may still arrive, also make extends skip the node. */
 void redlock__claim_handle_data_loss(struct redlock__claim *claim, uint32_t node);
 
-/* Record that the connection to `node` closed with a request pending, so that any release in flight
- * is due again. A SET (`is_set`) that was never `written` to the socket is no longer pending. After
+/* Record that the connection to `node` closed with `command` pending. A release is then
+ * due again. A SET that was never `written` to the socket is no longer pending. After
  * any other request, note that a release on a new connection may overtake the SET. */
-void redlock__claim_handle_disconnect(struct redlock__claim *claim, uint32_t node, bool is_set,
-                                      bool written);
+void redlock__claim_handle_disconnect(struct redlock__claim *claim, uint32_t node,
+                                      enum redlock__command command, bool written);
 
 /* Mark every node that may have the key as needing a release (Redlock step 5), and compute when the
  * keys expire. orphan_ms bounds the time that an unanswered SET can spend in transit. */

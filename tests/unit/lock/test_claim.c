@@ -92,10 +92,10 @@ END_TEST
 START_TEST(test_data_loss_distrusts_only_a_node_with_an_abandoned_set)
 {
     send_set(0xf);
-    redlock__claim_handle_disconnect(claim, 0, true, true);
-    redlock__claim_handle_disconnect(claim, 1, true, true);
+    redlock__claim_handle_disconnect(claim, 0, REDLOCK__CMD_SET, true);
+    redlock__claim_handle_disconnect(claim, 1, REDLOCK__CMD_SET, true);
     redlock__claim_handle_set_reply(claim, 1 << 2, REDLOCK_VOTE_OURS);
-    redlock__claim_handle_disconnect(claim, 2, false, true);
+    redlock__claim_handle_disconnect(claim, 2, REDLOCK__CMD_EXTEND, true);
     for (uint32_t i = 1; i < 4; i++)
         redlock__claim_handle_data_loss(claim, i);
     ck_assert_uint_eq(claim->distrusted, 0x2);
@@ -128,7 +128,10 @@ START_TEST(test_release_is_resent_after_a_disconnect)
     redlock__claim_handle_set_reply(claim, 1 << 0, REDLOCK_VOTE_OURS);
     abandon();
     redlock__claim_release_sent(claim, UINT32_C(1) << 0);
-    redlock__claim_handle_disconnect(claim, 0, false, true);
+    /* The requests ahead of the release are dropped first, and must not each repeat it. */
+    redlock__claim_handle_disconnect(claim, 0, REDLOCK__CMD_EXTEND, true);
+    ck_assert_uint_eq(redlock__claim_due_releases(claim, now), 0);
+    redlock__claim_handle_disconnect(claim, 0, REDLOCK__CMD_RELEASE, true);
     ck_assert_uint_eq(redlock__claim_due_releases(claim, now), 0x1);
     redlock__claim_release_sent(claim, UINT32_C(1) << 0);
     reply_to_release(0, REDLOCK_VOTE_OURS, retry_time);
@@ -139,7 +142,7 @@ END_TEST
 START_TEST(test_release_that_may_overtake_its_set_is_repeated)
 {
     send_set(0x1);
-    redlock__claim_handle_disconnect(claim, 0, true, true);
+    redlock__claim_handle_disconnect(claim, 0, REDLOCK__CMD_SET, true);
     abandon();
     redlock__claim_release_sent(claim, UINT32_C(1) << 0);
     reply_to_release(0, REDLOCK_VOTE_FREE, retry_time);
@@ -156,7 +159,7 @@ END_TEST
 START_TEST(test_unwritten_set_needs_no_second_release)
 {
     send_set(0x1);
-    redlock__claim_handle_disconnect(claim, 0, true, false);
+    redlock__claim_handle_disconnect(claim, 0, REDLOCK__CMD_SET, false);
     ck_assert_uint_eq(claim->set_pending, 0);
     abandon();
     redlock__claim_release_sent(claim, UINT32_C(1) << 0);
@@ -195,7 +198,7 @@ END_TEST
 START_TEST(test_successful_extend_resolves_a_pending_set)
 {
     send_set(0x3);
-    redlock__claim_handle_disconnect(claim, 0, true, true);
+    redlock__claim_handle_disconnect(claim, 0, REDLOCK__CMD_SET, true);
     redlock__claim_handle_extend_reply(claim, 1 << 0, REDLOCK_VOTE_OURS);
     redlock__claim_handle_extend_reply(claim, 1 << 1, REDLOCK_VOTE_TIMEOUT);
     ck_assert_uint_eq(claim->confirmed, 0x1);
