@@ -469,9 +469,7 @@ START_TEST(test_error_explains_a_shard_without_an_address)
     /* Otherwise Valkey declares the whole cluster down. */
     for (int i = 0; i < servers_total(); i++)
         servers_configure(i, "cluster-require-full-coverage", "no");
-    EXPECT_OK(HOME, "CLUSTER", "RESET", "HARD");
-    AWAIT_WITHIN(DRIVER_TIMEOUT_MS,
-                 strstr(servers_command(AWAY, "CLUSTER", "NODES", NULL), "noaddr") != NULL);
+    servers_reset_member(HOME, AWAY);
     EXPECT_EXIT(NO_QUORUM, "acquire", "-n", "sync");
     driver_assert_output(&driver, "a shard has no address");
     ck_assert_ptr_null(strstr(driver.err.bytes, "announce"));

@@ -68,9 +68,7 @@ START_TEST(test_list_fails_if_a_stranger_has_taken_the_address_of_a_shard)
 
     REQUIRE_VERSION(_i);
     servers_start_cluster(SHARDS, 0);
-    EXPECT_OK(2, "CLUSTER", "RESET", "HARD");
-    AWAIT_WITHIN(SLOW_MS,
-                 strstr(servers_command(SEED, "CLUSTER", "NODES", NULL), "noaddr") != NULL);
+    servers_reset_member(2, SEED);
     other = connect_to(servers_uri(SEED));
     assert_rc(redlock_list(other, NULL, append_key, listed, NULL, 0, test_error()),
               REDLOCK_NO_QUORUM);

@@ -240,6 +240,17 @@ void servers_join_cluster(int i)
     ASSERT_DB(db_join_cluster(db, &cluster, NODE(i)));
 }
 
+void servers_reset_member(int i, int observer)
+{
+    ASSERT_DB(db_execute(db, NODE(i), "CLUSTER RESET HARD"));
+    /* Valkey waits for a fraction of the node timeout before it connects to a member again. */
+    servers_configure(observer, "cluster-node-timeout", "15000");
+    AWAIT_WITHIN(TIMEOUT_MS,
+                 strstr(servers_command(observer, "CLUSTER", "NODES", NULL), "noaddr") != NULL);
+    ASSERT_DB(
+        db_execute(db, NODE(observer), "CONFIG SET cluster-node-timeout %d", DB_NO_FAILOVER_MS));
+}
+
 void servers_fail_over_cluster(int i)
 {
     const char *mode = servers_is_running(i % (int)cluster.shards) ? NULL : "TAKEOVER";

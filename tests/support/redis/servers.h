@@ -94,6 +94,8 @@ void servers_make_sentinels(int first, int n, int primary, int epoch);
 void servers_make_cluster(int first, int shards, int replicas);
 /* Add server `i` to the cluster that was made last, as a primary without slots. */
 void servers_join_cluster(int i);
+/* Give member `i` a new ID, and wait until `observer` flags its former self as "noaddr". */
+void servers_reset_member(int i, int observer);
 /* Give member `i` the hash slots from `first` up to, but not including, `end`. */
 void servers_add_slots(int i, int first, int end);
 /* Kill all servers, in any state, and delete their files. */
