@@ -261,16 +261,32 @@ START_TEST(slow_server_changes_no_pass_and_excuses_no_safety_violation)
 }
 END_TEST
 
-START_TEST(extend_that_a_slow_server_executes_late_leaves_no_orphan)
+START_TEST(orphan_is_inconclusive_if_its_own_server_may_have_extended_it_late)
+{
+    static const struct {
+        int node, until, ttl_ms;
+        bool excused;
+    } cases[] = {
+        {1, 1900, 900, true}, {2, 1900, 900, false}, {1, 300, 900, false}, {1, 2990, -1, false}};
+
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        begin_held();
+        sample(0x1, 10, "w1-1", 1990);
+        extend("w1", 100, "no_quorum", 0);
+        release("w1", 1, 110);
+        record("timeout", cases[i].until, "'node':%d,'since_ns':%" PRId64, cases[i].node, AT(30));
+        sample(0x1, 3000, "w1-1", cases[i].ttl_ms);
+        finish_with(cases[i].excused ? VERDICT_INCONCLUSIVE : VERDICT_FAIL, "orphans");
+    }
+}
+END_TEST
+
+START_TEST(slow_servers_excuse_no_missed_deadline)
 {
     begin_held();
-    sample(0x1, 10, "w1-1", 1990);
-    extend("w1", 100, "no_quorum", 0);
-    release("w1", 1, 110);
-    if (_i == 1)
-        record("timeout", 1900, "'node':1,'since_ns':%" PRId64, AT(30));
-    sample(0x1, 3000, "w1-1", 900);
-    finish_with(_i == 1 ? VERDICT_PASS : VERDICT_FAIL, _i == 1 ? "" : "orphans");
+    acquire("w2", 1, 3000, 19000, 0);
+    sample_between(ALL_NODES, 0, 20000, NULL, 0);
+    finish_with(VERDICT_FAIL, "deadline");
 }
 END_TEST
 
@@ -638,7 +654,8 @@ int main(void)
     tcase_add_loop_test(tests, slow_server_excuses_a_failure_unless_a_fault_slowed_it, 0,
                         sizeof slow_servers / sizeof slow_servers[0]);
     tcase_add_test(tests, slow_server_changes_no_pass_and_excuses_no_safety_violation);
-    tcase_add_loop_test(tests, extend_that_a_slow_server_executes_late_leaves_no_orphan, 0, 2);
+    tcase_add_test(tests, orphan_is_inconclusive_if_its_own_server_may_have_extended_it_late);
+    tcase_add_test(tests, slow_servers_excuse_no_missed_deadline);
     tcase_add_test(tests, excused_failure_does_not_hide_another);
     tcase_add_test(tests, failed_step_is_the_reason_although_it_cuts_the_run_short);
     tcase_add_test(tests, absent_metric_fails_its_expectation);

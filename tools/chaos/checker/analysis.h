@@ -82,6 +82,7 @@ struct violation {
     int64_t records[2]; /* Record numbers, or -1. */
     long leases[2];     /* Indexes into analysis.leases, or -1. */
     const char *text;
+    const char *excuse; /* Describes the stalls that can explain it, or is NULL. */
 };
 
 struct metric {

@@ -31,7 +31,7 @@ static void check_write(struct analyzer *analyzer, const struct resource_write *
 
     if (wrong)
         add_violation(
-            analyzer, (struct evidence){write->at.t, {last_writer, writer}, write->at.record},
+            analyzer, (struct evidence){write->at.t, {last_writer, writer}, write->at.record, NULL},
             "a write to \"%s\" by %s with token %" PRId64 " was %s owner wrote with token %" PRId64,
             write->key, model_worker_name(model, write->at.worker), write->fence,
             write->accepted ? "accepted after a later" : "rejected because an earlier",

@@ -79,7 +79,8 @@ void add_violation(struct analyzer *analyzer, struct evidence evidence, const ch
     struct checker *checker = analyzer->checker;
     enum checker_id id = (enum checker_id)(checker - analyzer->analysis.checkers);
     bool declared = match_declarations(model, id, &evidence);
-    struct violation violation = {.checker = id, .declared = declared, .t = evidence.t};
+    struct violation violation = {
+        .checker = id, .declared = declared, .t = evidence.t, .excuse = evidence.excuse};
     va_list arguments;
     char *message;
 

@@ -81,32 +81,57 @@ static bool is_explained_by_fault(const struct model *model, const struct key_li
     return (model->skewed_nodes & node) != 0;
 }
 
+/* Describe the stalls of the sampled server since `from_ns` if they can have delayed an extension
+ * by `excess_ns`, or return NULL. */
+static const char *excuse_late_extend(struct model *model, const struct sample *sample,
+                                      int64_t from_ns, int64_t excess_ns)
+{
+    int64_t stalled_ns = 0;
+
+    TABLE_FOREACH (slow, model->slow_reads) {
+        int64_t begin_ns = MAX(slow->since_ns, from_ns);
+        int64_t end_ns = MIN(slow->t, sample->since_ns);
+
+        if (slow->node == sample->node && begin_ns < end_ns) {
+            stalled_ns += end_ns - begin_ns;
+            from_ns = end_ns;
+        }
+    }
+    if (stalled_ns < excess_ns)
+        return NULL;
+    return model_format(model, "%.0f ms on node %u", to_ms(stalled_ns), sample->node);
+}
+
 static void check_lifetime(struct analyzer *analyzer, const struct key_lifetime *lifetime,
                            struct orphan_stats *stats)
 {
     const struct model *model = &analyzer->model;
     const struct sample *last = lifetime->last;
-    int64_t idle_since_ns, idle_ns;
+    int64_t idle_since_ns, idle_ns, excess_ns;
+    const char *excuse = NULL;
     struct key_use use;
 
     if (last->since_ns - lifetime->first->t <= LINGER_SLACK_NS)
         return;
     use = find_last_use(model, lifetime);
     idle_since_ns = MAX(use.end_ns, lifetime->first->t);
-    idle_ns = last->since_ns - idle_since_ns -
-              model_stalled_ns(model, any_server, idle_since_ns, last->since_ns);
+    idle_ns =
+        last->since_ns - idle_since_ns - model_stalled_ns(model, "", idle_since_ns, last->since_ns);
     if (use.end_ns == 0 || idle_ns <= LINGER_SLACK_NS)
         return;
 
     *TABLE_ADD(stats->lingering) = last->since_ns - use.end_ns;
     stats->late_sets += lifetime->created_after_ns > use.end_ns + use.ttl_ms * MS;
-    if (lifetime->key.ttl_ms >= 0 &&
-        idle_ns + lifetime->key.ttl_ms * MS <= use.ttl_ms * MS + ORPHAN_SLACK_NS)
-        return;
+    excess_ns = idle_ns + (lifetime->key.ttl_ms - use.ttl_ms) * MS - ORPHAN_SLACK_NS;
+    if (lifetime->key.ttl_ms >= 0) {
+        if (excess_ns <= 0)
+            return;
+        excuse = excuse_late_extend(&analyzer->model, last, idle_since_ns, excess_ns);
+    }
     if (is_explained_by_fault(model, lifetime))
         stats->excused++;
     else
-        add_violation(analyzer, (struct evidence){last->t, {use.hold}, last->record},
+        add_violation(analyzer, (struct evidence){last->t, {use.hold}, last->record, excuse},
                       "\"%s\" outlasts its TTL of %" PRId64 " ms on node %u: PTTL was %" PRId64
                       " at %.0f ms after its last use",
                       lifetime->key.name, use.ttl_ms, last->node, lifetime->key.ttl_ms,

@@ -286,12 +286,12 @@ static const char *excuse_expectation(struct analyzer *analyzer,
                         phase);
 }
 
-/* The checkers "recovery" and "errors" wait for a whole phase in vain. The others allow for stalls
- * or ignore time. */
+/* The checkers "recovery" and "errors" wait for a whole phase in vain. The others allow for
+ * stalls, supply their own excuse or ignore time. */
 static const char *excuse_violation(struct model *model, const struct violation *violation)
 {
     if (violation->checker != CHECKER_RECOVERY && violation->checker != CHECKER_ERRORS)
-        return NULL;
+        return violation->excuse;
     TABLE_FOREACH (phase, model->phases)
         if (phase->begin_ns <= violation->t && violation->t < phase->end_ns)
             return excuse_share(model, 1, 0, phase->name);

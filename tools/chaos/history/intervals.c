@@ -31,6 +31,13 @@ static int compare_stalls(const void *a, const void *b)
     return compare_int64(x->begin_ns, y->begin_ns);
 }
 
+static int compare_slow_reads(const void *a, const void *b)
+{
+    const struct slow_read *x = a, *y = b;
+
+    return compare_int64(x->since_ns, y->since_ns);
+}
+
 static int compare_spans(const void *a, const void *b)
 {
     const struct span *x = a, *y = b;
@@ -109,6 +116,7 @@ static void add_server_stall(struct model *model, unsigned node, int64_t begin_n
         if (on_node && fault->begin_ns <= end_ns && !ended && acts_on_servers(fault))
             return;
     }
+    *TABLE_ADD(model->slow_reads) = (struct slow_read){node, begin_ns, end_ns};
     *TABLE_ADD(model->stalls) = (struct stall){any_server, begin_ns, end_ns};
 }
 
@@ -121,6 +129,7 @@ static void add_server_stalls(struct model *model)
             add_server_stall(model, sample->node, sample->since_ns, sample->t);
     TABLE_FOREACH (timeout, model->read_timeouts)
         add_server_stall(model, timeout->node, timeout->since_ns, timeout->t);
+    TABLE_SORT(model->slow_reads, compare_slow_reads);
 }
 
 static void close_probes(struct model *model)

@@ -145,6 +145,7 @@ void model_destroy(struct model *model)
     free(model->probes.rows);
     free(model->samples.rows);
     free(model->read_timeouts.rows);
+    free(model->slow_reads.rows);
     free(model->stalls.rows);
     free(model->phases.rows);
     free(model->faults.rows);

@@ -122,8 +122,8 @@ struct sample {
     TABLE(struct sampled_key) keys;
 };
 
-/* A "timeout" record. */
-struct read_timeout {
+/* A "timeout" record, or a sample that took long. */
+struct slow_read {
     unsigned node;
     int64_t since_ns, t;
 };
@@ -182,7 +182,8 @@ struct model {
     TABLE(struct process_usage) usages;
     TABLE(struct probe) probes; /* Probes, samples, stalls and phases are sorted by start time. */
     TABLE(struct sample) samples;
-    TABLE(struct read_timeout) read_timeouts;
+    TABLE(struct slow_read) read_timeouts;
+    TABLE(struct slow_read) slow_reads; /* Those that no fault explains, sorted by start time. */
     TABLE(struct stall) stalls;
     TABLE(struct phase) phases;
     TABLE(struct fault) faults;
@@ -197,8 +198,8 @@ struct model {
 /* The names of enum call_op, terminated by NULL. */
 extern const char *const call_op_names[];
 
-/* Takes the place of a worker's name to select the stalls of the servers. No safety checker may
- * use it, because a lock must be safe however slow the servers are. */
+/* Takes the place of a worker's name to select the stalls of the servers. Only the verdict may use
+ * it, because slow servers must never turn a violation into a pass. */
 extern const char any_server[];
 
 /* Fill a zeroed model in three steps. A step that fails returns false and fills `error`. Call

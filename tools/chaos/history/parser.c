@@ -518,7 +518,7 @@ static void parse_sample(struct parser *parser)
 
 static void parse_timeout(struct parser *parser)
 {
-    *TABLE_ADD(parser->model->read_timeouts) = (struct read_timeout){
+    *TABLE_ADD(parser->model->read_timeouts) = (struct slow_read){
         .node = get_node(parser, "node"),
         .since_ns = get_integer(parser, "since_ns", 0, parser->t),
         .t = parser->t,
