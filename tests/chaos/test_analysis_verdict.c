@@ -217,13 +217,13 @@ START_TEST(stalls_excuse_no_safety_violation)
 }
 END_TEST
 
-/* A read of node 1 lasts from 6 s to 7 s. */
+/* Reads of nodes 1, 4 and 5 last from 6 s to 7 s. */
 static const struct {
     const char *action, *nodes;
     int from, to;
     bool excused;
 } slow_servers[] = {
-    {"pause", "'nodes':[1]", 6010, 6990, false},
+    {"pause", "'nodes':[1,4,5]", 6010, 6990, false},
     {"pause", "'nodes':[]", 6010, 6990, false}, /* a promoted replica */
     {"pause", "'nodes':[2]", 6010, 6990, true},
     {"pause", "'nodes':[1]", 3000, 4000, true},
@@ -242,6 +242,7 @@ START_TEST(slow_server_excuses_a_failure_unless_a_fault_slowed_it)
             record("timeout", 7000, "'node':1,'since_ns':%" PRId64, AT(6000));
         else
             sample_between(0x1, 6000, 7000, NULL, 0);
+        sample_between(0x18, 6000, 7000, NULL, 0);
         fail_step(2000);
         finish_excused(slow_servers[_i].excused);
     }
@@ -287,6 +288,33 @@ START_TEST(slow_servers_excuse_no_missed_deadline)
     acquire("w2", 1, 3000, 19000, 0);
     sample_between(ALL_NODES, 0, 20000, NULL, 0);
     finish_with(VERDICT_FAIL, "deadline");
+}
+END_TEST
+
+START_TEST(slow_servers_excuse_a_failure_only_if_they_cost_the_quorum)
+{
+    static const struct {
+        unsigned slow, slow_later;
+        const char *refused;
+        bool excused;
+    } cases[] = {
+        {0x3, 0, NULL, false},
+        {0x7, 0, NULL, true},
+        {0x3, 0xc, NULL, false},
+        {0x1, 0, "'nodes':[4,5]", true},
+        {0x1, 0, "'nodes':[1,5]", false},
+        {0x1, 0, "'nodes':[1,2,3,4,5]", false},
+    };
+
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        begin_held();
+        if (cases[i].refused != NULL)
+            fault("refuse", 3000, 9000, cases[i].refused);
+        sample_between(cases[i].slow, 6000, 7000, NULL, 0);
+        sample_between(cases[i].slow_later, 7000, 8000, NULL, 0);
+        fail_step(2000);
+        finish_excused(cases[i].excused);
+    }
 }
 END_TEST
 
@@ -656,6 +684,7 @@ int main(void)
     tcase_add_test(tests, slow_server_changes_no_pass_and_excuses_no_safety_violation);
     tcase_add_test(tests, orphan_is_inconclusive_if_its_own_server_may_have_extended_it_late);
     tcase_add_test(tests, slow_servers_excuse_no_missed_deadline);
+    tcase_add_test(tests, slow_servers_excuse_a_failure_only_if_they_cost_the_quorum);
     tcase_add_test(tests, excused_failure_does_not_hide_another);
     tcase_add_test(tests, failed_step_is_the_reason_although_it_cuts_the_run_short);
     tcase_add_test(tests, absent_metric_fails_its_expectation);

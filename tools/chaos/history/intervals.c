@@ -104,8 +104,8 @@ static bool acts_on_servers(const struct fault *fault)
     return false;
 }
 
-/* Add a slow read of a node as a stall, unless a fault of its server can be the cause. */
-static void add_server_stall(struct model *model, unsigned node, int64_t begin_ns, int64_t end_ns)
+/* Add a slow read of a node, unless a fault of its server can be the cause. */
+static void add_slow_read(struct model *model, unsigned node, int64_t begin_ns, int64_t end_ns)
 {
     TABLE_FOREACH (fault, model->faults) {
         /* A fault of a replica lists no node, but the replica may have become the primary. */
@@ -117,19 +117,58 @@ static void add_server_stall(struct model *model, unsigned node, int64_t begin_n
             return;
     }
     *TABLE_ADD(model->slow_reads) = (struct slow_read){node, begin_ns, end_ns};
-    *TABLE_ADD(model->stalls) = (struct stall){any_server, begin_ns, end_ns};
 }
 
 /* Find the periods in which a server got no CPU time. The observer bypasses the proxy and the
  * client, so neither can make its reads slow. */
-static void add_server_stalls(struct model *model)
+static void find_slow_reads(struct model *model)
 {
     TABLE_FOREACH (sample, model->samples)
         if (sample->t - sample->since_ns > model->node_timeout_ms * MS / 2)
-            add_server_stall(model, sample->node, sample->since_ns, sample->t);
+            add_slow_read(model, sample->node, sample->since_ns, sample->t);
     TABLE_FOREACH (timeout, model->read_timeouts)
-        add_server_stall(model, timeout->node, timeout->since_ns, timeout->t);
+        add_slow_read(model, timeout->node, timeout->since_ns, timeout->t);
     TABLE_SORT(model->slow_reads, compare_slow_reads);
+}
+
+static bool has_quorum_without(const struct model *model, uint64_t nodes)
+{
+    return (unsigned)__builtin_popcountll(nodes) + model->quorum <= model->nodes;
+}
+
+/* Return the nodes with a fault throughout a period, or none if they leave no quorum anyway. */
+static uint64_t find_faulty_minority(const struct model *model, int64_t begin_ns, int64_t end_ns)
+{
+    uint64_t nodes = 0;
+
+    TABLE_FOREACH (fault, model->faults)
+        if (fault->begin_ns <= begin_ns && end_ns <= fault->end_ns)
+            nodes |= fault->nodes;
+    return has_quorum_without(model, nodes) ? nodes : 0;
+}
+
+/* Add the periods in which slow servers cost the quorum. A client must tolerate all others. Each
+ * such period lasts from the beginning of a slow read to the end of one that is under way. */
+static void add_server_stalls(struct model *model)
+{
+    int64_t slow_until_ns[MAX_NODES + 1] = {0};
+
+    TABLE_FOREACH (slow, model->slow_reads) {
+        int64_t end_ns = slow->since_ns;
+
+        slow_until_ns[slow->node] = MAX(slow_until_ns[slow->node], slow->t);
+        for (unsigned node = 1; node <= model->nodes; node++) {
+            uint64_t missing = find_faulty_minority(model, slow->since_ns, slow_until_ns[node]);
+
+            for (unsigned other = 1; other <= model->nodes; other++)
+                if (slow_until_ns[other] >= slow_until_ns[node])
+                    missing |= NODE_BIT(other);
+            if (!has_quorum_without(model, missing))
+                end_ns = MAX(end_ns, slow_until_ns[node]);
+        }
+        if (end_ns > slow->since_ns)
+            *TABLE_ADD(model->stalls) = (struct stall){any_server, slow->since_ns, end_ns};
+    }
 }
 
 static void close_probes(struct model *model)
@@ -208,6 +247,7 @@ bool model_build_intervals(struct model *model, char *error, size_t error_size)
     TABLE_SORT(model->samples, compare_samples);
     close_phases(model);
     close_faults(model);
+    find_slow_reads(model);
     add_server_stalls(model);
     TABLE_SORT(model->stalls, compare_stalls);
     close_probes(model);

@@ -135,7 +135,7 @@ struct node_event {
 };
 
 /* A period in which a worker could not run. The worker is "" if the period applies to all, and
- * `any_server` if it was a server that did not run. */
+ * `any_server` if slow servers left no quorum. */
 struct stall {
     const char *worker;
     int64_t begin_ns, end_ns;
@@ -224,8 +224,8 @@ bool model_in_phase(const struct model *model, const char *phase, int64_t t);
 int64_t model_stalled_ns(const struct model *model, const char *worker, int64_t from_ns,
                          int64_t to_ns);
 
-/* Return the longest that the machine or a server stalled in any period of `length_ns` between two
- * times. */
+/* Return the longest that the machine or the servers stalled in any period of `length_ns` between
+ * two times. */
 int64_t model_most_stalled_ns(const struct model *model, int64_t length_ns, int64_t from_ns,
                               int64_t to_ns);
 
