@@ -318,6 +318,19 @@ START_TEST(slow_servers_excuse_a_failure_only_if_they_cost_the_quorum)
 }
 END_TEST
 
+START_TEST(other_settings_excuse_only_missing_damage)
+{
+    begin_overridden(true, "TTL");
+    declare("mutex", "expected", "");
+    fail_step(2000);
+    finish_excused(false);
+
+    begin_overridden(true, "TTL");
+    expect("acquire.ok", "le", 0);
+    finish_with(VERDICT_FAIL, "must be at most 0");
+}
+END_TEST
+
 START_TEST(excused_failure_does_not_hide_another)
 {
     begin_held();
@@ -685,6 +698,7 @@ int main(void)
     tcase_add_test(tests, orphan_is_inconclusive_if_its_own_server_may_have_extended_it_late);
     tcase_add_test(tests, slow_servers_excuse_no_missed_deadline);
     tcase_add_test(tests, slow_servers_excuse_a_failure_only_if_they_cost_the_quorum);
+    tcase_add_test(tests, other_settings_excuse_only_missing_damage);
     tcase_add_test(tests, excused_failure_does_not_hide_another);
     tcase_add_test(tests, failed_step_is_the_reason_although_it_cuts_the_run_short);
     tcase_add_test(tests, absent_metric_fails_its_expectation);

@@ -300,13 +300,16 @@ static const char *excuse_violation(struct model *model, const struct violation 
 
 /* ---- The verdict ---- */
 
-/* Return true if the expectation belongs to a negative control that ran with other settings than
- * its own. The damage may be impossible then, as when a lock expires before the fault. */
+/* Return true if the expectation asks for the damage of a negative control that ran with other
+ * settings than its own. The damage may be impossible then, as when a lock expires before the
+ * fault. It is stated as an expected violation or as the minimum of a metric, never as a step. */
 static bool needs_own_settings(const struct model *model, const struct expectation *expectation)
 {
-    bool is_expected_violation = expectation->t == 0 && expectation->metric[0] == '\0';
-
-    return model->overridden[0] != '\0' && (model->control || is_expected_violation);
+    if (model->overridden[0] == '\0' || expectation->t != 0)
+        return false;
+    if (expectation->metric[0] == '\0')
+        return true;
+    return model->control && find_comparison(expectation->op)->above;
 }
 
 static void add_expectation_findings(struct analyzer *analyzer, struct findings *findings)
