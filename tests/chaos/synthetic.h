@@ -29,7 +29,7 @@ static char analysis_error[300];
 __attribute__((format(printf, 3, 4))) static inline void record(const char *type, double ms,
                                                                 const char *format, ...)
 {
-    char fields[1000];
+    char fields[4096];
     va_list arguments;
 
     va_start(arguments, format);

@@ -282,6 +282,24 @@ START_TEST(orphan_is_inconclusive_if_its_own_server_may_have_extended_it_late)
 }
 END_TEST
 
+START_TEST(many_excused_orphans_do_not_hide_another)
+{
+    char keys[4096];
+    int used = 0;
+
+    begin_held();
+    release("w1", 1, 110);
+    for (int i = 1; i <= 101; i++)
+        used += snprintf(keys + used, sizeof keys - (size_t)used, "['%s','%d',900],", lock_key, i);
+    record("timeout", 3900, "'node':1,'since_ns':%" PRId64, AT(1030));
+    for (int t = 1000; t <= 4000; t += 3000)
+        record("sample", t, "'node':1,'since_ns':%" PRId64 ",'keys':[%s['%s','w1-1',-1]]", AT(t),
+               keys, lock_key);
+    finish_with(VERDICT_FAIL, "PTTL was -1");
+    ck_assert_uint_eq(analysis->violation_count, 101);
+}
+END_TEST
+
 START_TEST(slow_servers_excuse_no_missed_deadline)
 {
     begin_held();
@@ -696,6 +714,7 @@ int main(void)
                         sizeof slow_servers / sizeof slow_servers[0]);
     tcase_add_test(tests, slow_server_changes_no_pass_and_excuses_no_safety_violation);
     tcase_add_test(tests, orphan_is_inconclusive_if_its_own_server_may_have_extended_it_late);
+    tcase_add_test(tests, many_excused_orphans_do_not_hide_another);
     tcase_add_test(tests, slow_servers_excuse_no_missed_deadline);
     tcase_add_test(tests, slow_servers_excuse_a_failure_only_if_they_cost_the_quorum);
     tcase_add_test(tests, other_settings_excuse_only_missing_damage);

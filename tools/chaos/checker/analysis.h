@@ -113,6 +113,7 @@ struct checker {
     size_t checked;    /* Items examined. */
     size_t found;      /* Violations. */
     size_t undeclared; /* Violations that were neither expected nor allowed. */
+    size_t excused;    /* Undeclared violations that come with an excuse. */
 };
 
 /* Owns every array and string that it refers to. */
@@ -134,7 +135,7 @@ struct analysis {
     size_t probe_count;
     struct span *spans;
     size_t span_count;
-    struct violation *violations; /* Up to 100 declared and 100 undeclared for each checker. */
+    struct violation *violations; /* Per checker, up to 100 each: declared, excused and others. */
     size_t violation_count;
     struct metric *metrics;
     size_t metric_count;

@@ -73,6 +73,19 @@ static const char *append_active_faults(struct model *model, const char *message
     return text;
 }
 
+/* Count a violation, and return how many of its kind the checker has found. The verdict reads only
+ * the listed ones, so those that are declared or excused must not use up the others' limit. */
+static size_t count_violation(struct checker *checker, const struct violation *violation)
+{
+    checker->found++;
+    if (violation->declared)
+        return checker->found - checker->undeclared;
+    checker->undeclared++;
+    if (violation->excuse != NULL)
+        return ++checker->excused;
+    return checker->undeclared - checker->excused;
+}
+
 void add_violation(struct analyzer *analyzer, struct evidence evidence, const char *format, ...)
 {
     struct model *model = &analyzer->model;
@@ -85,10 +98,7 @@ void add_violation(struct analyzer *analyzer, struct evidence evidence, const ch
     char *message;
 
     *TABLE_ADD(analyzer->violation_times) = evidence.t;
-    checker->found++;
-    checker->undeclared += !declared;
-    if ((declared ? checker->found - checker->undeclared : checker->undeclared) >
-        MAX_LISTED_VIOLATIONS)
+    if (count_violation(checker, &violation) > MAX_LISTED_VIOLATIONS)
         return;
 
     for (int i = 0; i < 2; i++) {
