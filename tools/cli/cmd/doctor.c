@@ -191,7 +191,6 @@ static void try_lock(struct probe *probe, struct doctor_data *data)
         redlock_release(lock, NULL);
         return;
     }
-    probe_sleep(probe, 2); /* The script calls PEXPIRE only once the key's TTL has fallen. */
     if (redlock_start_extend(lock, 0, NULL) == REDLOCK_OK &&
         probe_finish(probe, lock, data->results[PROBE_EXTEND]) == REDLOCK_OK)
         lock = try_import(probe, key, lock, data);
