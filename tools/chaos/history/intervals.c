@@ -120,7 +120,7 @@ static void add_slow_read(struct model *model, unsigned node, int64_t begin_ns, 
 }
 
 /* Find the periods in which a server got no CPU time. The observer bypasses the proxy and the
- * client, so neither can make its reads slow. */
+ * client, so their delays are not part of its reads. */
 static void find_slow_reads(struct model *model)
 {
     TABLE_FOREACH (sample, model->samples)
