@@ -13,6 +13,9 @@ endforeach()
 foreach(suite bookworm sid) # the oldest and the newest hiredis in Debian
     add_test(NAME packaging.hiredis_${suite} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_hiredis.sh ${suite})
 endforeach()
+foreach(type Release MinSizeRel) # the presets cover Debug and RelWithDebInfo
+    add_test(NAME packaging.build_${type} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_build_type.sh ${type})
+endforeach()
 
 get_directory_property(tests TESTS)
 set_tests_properties(${tests} PROPERTIES LABELS packaging TIMEOUT 1800 SKIP_RETURN_CODE 77
