@@ -239,6 +239,7 @@ static inline void phase(const char *name, double ms)
 
 static inline void assert_contains(const char *text, const char *part)
 {
+    ck_assert_ptr_nonnull(text);
     ck_assert_msg(strstr(text, part) != NULL, "\"%s\" does not contain \"%s\"", text, part);
 }
 

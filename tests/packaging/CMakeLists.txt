@@ -13,7 +13,7 @@ endforeach()
 foreach(suite bookworm sid) # the oldest and the newest hiredis in Debian
     add_test(NAME packaging.hiredis_${suite} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_hiredis.sh ${suite})
 endforeach()
-foreach(type Release MinSizeRel) # the presets cover Debug and RelWithDebInfo
+foreach(type Release RelWithDebInfo MinSizeRel) # the preset "dev" covers Debug
     add_test(NAME packaging.build_${type} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_build_type.sh ${type})
 endforeach()
 
