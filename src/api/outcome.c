@@ -260,7 +260,8 @@ static bool append_cause(const struct redlock__outcome *outcome, int cause, redl
     if (cause == REDLOCK_BUSY && outcome->held_here) {
         redlock__error_append(
             error,
-            "this client already holds the lock. Locks are not reentrant, so release it first");
+            "this client already holds the lock. Locks are not reentrant, so wait for it only "
+            "if another thread or task will release it");
         return true;
     }
     if (outcome->summary != NULL || outcome->node_count > 1 ||

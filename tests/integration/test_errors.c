@@ -174,7 +174,8 @@ START_TEST(test_each_failed_operation_names_its_key)
     ck_assert_int_eq(redlock_acquire(client, "job", TTL_MS, NULL, &lock, &error), 0);
     ck_assert_int_eq(try_acquire(TTL_MS), REDLOCK_BUSY);
     ASSERT_MESSAGE(
-        "cannot lock 'job': this client already holds the lock. Locks are not reentrant");
+        "cannot lock 'job': this client already holds the lock. Locks are not reentrant, so wait "
+        "for it only if another thread or task will release it");
     lock_options.wait_ms = 1;
     ck_assert_int_eq(try_acquire(TTL_MS), REDLOCK_TIMED_OUT);
     ASSERT_MESSAGE("cannot lock 'job': the wait timed out: this client already holds the lock");
