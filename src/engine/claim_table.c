@@ -4,6 +4,7 @@
 #include "engine/claim_table.h"
 
 #include <assert.h>
+#include <string.h>
 
 #include "lock/key_table.h"
 #include "util/arith.h"
@@ -161,13 +162,24 @@ uint32_t redlock__claim_table_unreleased_nodes(const struct redlock__claim_table
     return unreleased;
 }
 
+/* Return true if `key` is `wanted`, or is a permit of that semaphore. */
+static bool belongs_to(const struct redlock__key *key, const struct redlock__key *wanted)
+{
+    if (wanted->kind == REDLOCK__KEY_LOCK)
+        return key == wanted;
+    return key->len > wanted->len && memcmp(key->bytes, wanted->bytes, wanted->len) == 0;
+}
+
 bool redlock__claim_table_is_releasing(const struct redlock__claim_table *claims,
                                        const struct redlock__key *key)
 {
     const struct redlock__claim *claim;
 
+    if (key->kind == REDLOCK__KEY_LOCK && redlock__key_leftovers(key) == 0)
+        return false;
     for (uint32_t i = 0; (claim = redlock__claim_table_releasing_at(claims, i)) != NULL; i++)
-        if (claim->key == key && claim->in_flight != 0)
+        if ((redlock__claim_leftovers(claim) & claim->in_flight) != 0 &&
+            belongs_to(claim->key, key))
             return true;
     return false;
 }
@@ -296,6 +308,9 @@ void redlock__claim_table_report_vote(struct redlock__claim_table *claims,
     }
     if (vote.vote == REDLOCK_VOTE_OURS && redlock__has_node(lease->renewal.restoring, node))
         redlock__monitor_count_restored_key(claims->monitor, node);
+    /* Replies on one connection are in order, so a release that is confirmed by now ran first. */
+    if (vote.vote == REDLOCK_VOTE_OTHER_OWNER && lease->state == REDLOCK__LEASE_ACQUIRING)
+        redlock__lease_expect_leftovers(lease, vote.nodes & redlock__key_leftovers(lease->key));
     vote.random = &claims->leases->random;
     redlock__lease_handle_vote(lease, &vote, now_ns);
     redlock__lease_table_schedule(claims->leases, lease);

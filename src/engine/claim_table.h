@@ -86,7 +86,8 @@ void redlock__claim_table_retry_releases(struct redlock__claim_table *claims, in
  * its retry delay does not count. */
 uint32_t redlock__claim_table_unreleased_nodes(const struct redlock__claim_table *claims);
 
-/* Return true if a release of `key` awaits its reply. */
+/* Return true if the release of a failed attempt on `key`, or on a permit of that semaphore, awaits
+ * its reply. */
 bool redlock__claim_table_is_releasing(const struct redlock__claim_table *claims,
                                        const struct redlock__key *key);
 

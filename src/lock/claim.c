@@ -177,6 +177,8 @@ void redlock__claim_handle_commit_reply(struct redlock__claim *claim, uint32_t n
 void redlock__claim_handle_late_set(struct redlock__claim *claim, uint32_t node)
 {
     assert(claim->abandoned);
+    if (!claim->was_held)
+        claim->leftover |= redlock__node_bit(node);
     claim->unreleased |= redlock__node_bit(node);
     claim->outdated |= claim->in_flight & redlock__node_bit(node);
     claim->retry &= ~redlock__node_bit(node);
@@ -260,7 +262,7 @@ void redlock__claim_handle_release_reply(struct redlock__claim *claim, uint32_t 
 
     assert(claim->abandoned);
     if (vote != REDLOCK_VOTE_ERROR)
-        claim->leftover &= ~nodes;
+        claim->leftover &= ~nodes | claim->outdated;
     if (!transient)
         retry &= ~claim->retried;
     claim->in_flight &= ~nodes;

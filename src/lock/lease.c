@@ -535,7 +535,7 @@ void redlock__lease_report_outage(struct redlock__lease *lease, const struct red
 
 void redlock__lease_expect_leftovers(struct redlock__lease *lease, uint32_t nodes)
 {
-    lease->acquire.leftovers = nodes;
+    lease->acquire.leftovers |= nodes;
 }
 
 void redlock__lease_begin_attempt(struct redlock__lease *lease, struct redlock__claim *claim,
@@ -547,6 +547,7 @@ void redlock__lease_begin_attempt(struct redlock__lease *lease, struct redlock__
     lease->counted = 0;
     lease->awaited = all_nodes(lease);
     lease->acquire.grant_timeout_ns = grant_timeout_ns;
+    lease->acquire.leftovers = 0;
     lease->fencing.token = 0;
     begin_round(lease, lease->fencing.enabled ? REDLOCK__CMD_FENCE_ACQUIRE : REDLOCK__CMD_SET,
                 all_nodes(lease), now_ns);

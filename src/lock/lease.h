@@ -315,8 +315,8 @@ struct redlock__claim *redlock__lease_drop_claim(struct redlock__lease *lease);
  * `ahead` is not NULL, copy the per-node results of that lease, which found no quorum. */
 void redlock__lease_report_outage(struct redlock__lease *lease, const struct redlock__lease *ahead);
 
-/* Record that `nodes` may store the key of an earlier, failed attempt of this client. If the next
- * attempt finds the lock busy only on their word, it reports an outage. */
+/* Record that `nodes` may store the key of an earlier, failed attempt of this client. If the
+ * running attempt finds the lock busy only on their word, it reports an outage. */
 void redlock__lease_expect_leftovers(struct redlock__lease *lease, uint32_t nodes);
 
 /* Enter ACQUIRING and start collecting votes. The lease keeps `claim`, which tracks the attempt's
