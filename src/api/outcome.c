@@ -114,8 +114,6 @@ static int classify_no_quorum(const struct redlock__driver *driver,
 /* Return the most specific cause of an operation's result. */
 static int find_cause(const struct redlock__driver *driver, const struct redlock__outcome *outcome)
 {
-    if (outcome->code == REDLOCK_TIMED_OUT && outcome->waited)
-        return REDLOCK_BUSY; /* It made no attempt, being queued behind a lock of this client. */
     if (outcome->code == REDLOCK_NO_QUORUM || outcome->code == REDLOCK_TIMED_OUT)
         return classify_no_quorum(driver, outcome);
     return outcome->code;

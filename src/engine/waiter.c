@@ -28,6 +28,7 @@ enum {
     PAUSE_HANDOVERS = 64, /* local handovers between two pauses for clients that can only poll */
     PAUSE_DIVISOR = 4,    /* such a pause lasts this fraction of the shortest delay */
     MAX_POPS = 16,        /* wake-ups that the waiters for a semaphore can take in one round trip */
+    PERMIT_POLL_MS = 2,   /* between checks of a permit that another local lease is acquiring */
     JITTER_STEPS = 1024
 };
 
@@ -82,11 +83,85 @@ static bool is_listening(const struct redlock__waiter *waiter, const struct redl
     return redlock__listener_state(waiter->listeners, key) >= REDLOCK__LISTENER_READY;
 }
 
-/* Return true if the lease's last attempt failed for another reason than an owner. */
-static bool has_outage(const struct redlock__lease *lease)
+/* Return when the last part of a timed wait begins, or REDLOCK__NEVER if it has no timeout. */
+static int64_t final_phase_ns(const struct redlock__lease *lease)
 {
-    return lease->acquire.last_reason != REDLOCK_PENDING &&
-           lease->acquire.last_reason != REDLOCK_BUSY;
+    if (lease->backoff.wait_until_ns == REDLOCK__NEVER)
+        return REDLOCK__NEVER;
+    return lease->backoff.wait_until_ns - 2 * redlock__ms_to_ns(lease->backoff.cap_ms);
+}
+
+/* ---- Answers for the whole queue ---- */
+
+void redlock__waiter_request_answer(const struct redlock__waiter *waiter,
+                                    const struct redlock__lease *lease, int64_t now_ns)
+{
+    struct redlock__key *key = lease->key;
+    int64_t end_ns = lease->backoff.wait_until_ns, round_ns, ask_ns;
+
+    if (end_ns == REDLOCK__NEVER)
+        return;
+    /* The final phase can be shorter than a round trip, if poll_ms is. */
+    round_ns = redlock__pool_node_deadline(waiter->pool, lease->ttl_ms, now_ns) - now_ns;
+    ask_ns =
+        redlock__min(final_phase_ns(lease), end_ns - redlock__min(round_ns, (end_ns - now_ns) / 2));
+    if (key->ask_by_ns == 0 || ask_ns < key->ask_by_ns)
+        key->ask_by_ns = ask_ns;
+}
+
+/* Return when the head must ask the nodes for an acquire that has had no answer yet. */
+static int64_t ask_due_ns(const struct redlock__key *key, int64_t now_ns)
+{
+    if (redlock__queue_first_try(key) != NULL)
+        return now_ns;
+    return key->ask_by_ns != 0 ? key->ask_by_ns : REDLOCK__NEVER;
+}
+
+/* Record that the key has an owner now, and end the queued acquires that have no wait. */
+static void record_busy(struct redlock__waiter *waiter, struct redlock__key *key, int64_t now_ns)
+{
+    struct redlock__lease *lease;
+
+    key->busy_ns = now_ns;
+    key->ask_by_ns = 0;
+    while ((lease = redlock__queue_first_try(key)) != NULL) {
+        redlock__queue_leave(lease);
+        redlock__lease_stop(lease, REDLOCK_BUSY);
+        redlock__lease_table_schedule(waiter->leases, lease);
+    }
+}
+
+/* If the lease's attempt has just failed, record what that shows. An outage voids what was known,
+ * but ends no other acquire, which may have more time to connect or other options. An attempt that
+ * was cancelled or timed out shows no outage. */
+static void record_failed_attempt(struct redlock__waiter *waiter,
+                                  const struct redlock__lease *lease, int64_t now_ns)
+{
+    struct redlock__key *key = redlock__queue_key(lease);
+
+    if (lease->key->owner != lease || lease->state == REDLOCK__LEASE_ACQUIRING || lease->was_held)
+        return;
+    if (redlock__lease_met_other_owner(lease))
+        record_busy(waiter, key, now_ns);
+    else if (lease->round.verdict != REDLOCK__ROUND_OPEN && now_ns < lease->backoff.wait_until_ns)
+        key->busy_ns = key->ask_by_ns = 0;
+}
+
+void redlock__waiter_check_local_owner(struct redlock__waiter *waiter, struct redlock__key *key,
+                                       int64_t now_ns)
+{
+    if (key->owner != NULL && redlock__lease_has_deadline(key->owner))
+        record_busy(waiter, key, now_ns);
+}
+
+bool redlock__waiter_saw_owner(const struct redlock__lease *lease)
+{
+    const struct redlock__key *key = redlock__queue_key(lease);
+
+    /* A hung node can keep an attempt open long after a quorum has replied. */
+    if (key->owner != NULL && !key->owner->was_held && redlock__lease_met_other_owner(key->owner))
+        return true;
+    return key->busy_ns != 0 && key->busy_ns >= lease->timed_since_ns;
 }
 
 /* ---- When a waiter acts ---- */
@@ -101,14 +176,6 @@ struct step {
     enum action action;
     int64_t at_ns;
 };
-
-/* Return when the last part of a timed wait begins, or REDLOCK__NEVER if it has no timeout. */
-static int64_t final_phase_ns(const struct redlock__lease *lease)
-{
-    if (lease->backoff.wait_until_ns == REDLOCK__NEVER)
-        return REDLOCK__NEVER;
-    return lease->backoff.wait_until_ns - 2 * redlock__ms_to_ns(lease->backoff.cap_ms);
-}
 
 /* Return until when an acquire that does not wait yet leaves the key to other clients. */
 static int64_t yield_end_ns(const struct redlock__lease *lease)
@@ -160,18 +227,22 @@ static int64_t poll_delay_ns(const struct redlock__waiter *waiter,
  *    - 500 to 750 ms while it listens and the lock is passing from waiter to waiter;
  *    - else a quarter to half of the time waited while it is blocked, up to a second;
  *    - at least half to all of the time waited, from 10 ms up to poll_ms.
+ *
+ * No backoff or delay lasts beyond the time at which a queued acquire needs an answer. The head
+ * then attempts a lock, or polls a semaphore.
  */
 static struct step next_step(const struct redlock__waiter *waiter,
                              const struct redlock__lease *lease, int64_t now_ns)
 {
     const struct redlock__wait *wait = lease->key->wait;
     int64_t final_ns = final_phase_ns(lease), poll_ns = REDLOCK__NEVER;
+    int64_t ask_ns = ask_due_ns(lease->key, now_ns);
+    int64_t retry_ns = redlock__min(lease->backoff.retry_ns, ask_ns);
 
     if (!is_waiting(lease->key))
-        return (struct step){ACTION_ATTEMPT,
-                             redlock__max(lease->backoff.retry_ns, yield_end_ns(lease))};
+        return (struct step){ACTION_ATTEMPT, redlock__max(retry_ns, yield_end_ns(lease))};
     if (!redlock__permits_is_empty(&wait->candidates))
-        return (struct step){ACTION_ATTEMPT, has_outage(lease) ? lease->backoff.retry_ns : now_ns};
+        return (struct step){ACTION_ATTEMPT, redlock__lease_has_outage(lease) ? retry_ns : now_ns};
     if (wait->state == WAIT_SLEEPING && lease->backoff.single_attempt)
         return (struct step){ACTION_GIVE_UP, now_ns};
 
@@ -185,15 +256,15 @@ static struct step next_step(const struct redlock__waiter *waiter,
                          redlock__add_saturating(wait->expiry_ns, REDLOCK__MS + jitter_ns));
         if (wait->polled_ns < final_ns)
             poll_ns = redlock__min(poll_ns, final_ns);
+        poll_ns = redlock__min(poll_ns, ask_ns);
     }
-    if (lease->permits == 0 && final_ns != REDLOCK__NEVER && poll_ns >= final_ns) {
-        int64_t retry_ns = redlock__max(final_ns, lease->backoff.retry_ns);
+    if (lease->permits != 0 || poll_ns < redlock__min(final_ns, ask_ns))
+        return (struct step){ACTION_POLL, poll_ns};
 
-        return (struct step){ACTION_ATTEMPT, poll_ns < wait->turn_until_ns
-                                                 ? redlock__min(retry_ns, poll_ns)
-                                                 : retry_ns};
-    }
-    return (struct step){ACTION_POLL, poll_ns};
+    retry_ns = redlock__min(redlock__max(final_ns, retry_ns), ask_ns);
+    if (poll_ns < wait->turn_until_ns)
+        retry_ns = redlock__min(retry_ns, poll_ns);
+    return (struct step){ACTION_ATTEMPT, retry_ns};
 }
 
 /* ---- Polls ---- */
@@ -248,6 +319,8 @@ static void continue_poll(struct redlock__waiter *waiter, const struct redlock__
     struct redlock__wait *wait = head->key->wait;
     const struct redlock__probe *probe = &wait->probe;
 
+    if (wait->state == WAIT_SLEEPING)
+        return;
     if (wait->state == WAIT_WATCHING && probe->pending == 0) {
         wait->moving = redlock__permits_is_empty(&probe->absent);
         if (wait->moving)
@@ -268,6 +341,10 @@ static void continue_poll(struct redlock__waiter *waiter, const struct redlock__
     }
     if (wait->state == WAIT_CONFIRMING && probe->pending == 0)
         adopt_absent_locks(waiter, wait, &probe->absent, now_ns);
+    /* The poll of a lock may ask fewer nodes than a quorum, so it answers no other acquire. */
+    if (head->permits != 0 && wait->state == WAIT_SLEEPING &&
+        redlock__permits_is_empty(&wait->candidates))
+        record_busy(waiter, head->key, now_ns);
 }
 
 /* Begin a poll. The permits of a semaphore are always probed, because one of them can expire while
@@ -341,6 +418,12 @@ static uint32_t count_wanted_wakeups(const struct redlock__key *key)
     return count;
 }
 
+/* Return true if the head of a queue makes its attempts without a wait for other clients. */
+static bool acts_alone(const struct redlock__lease *head)
+{
+    return redlock__lease_has_outage(head) || head == redlock__queue_first_try(head->key);
+}
+
 void redlock__waiter_update(struct redlock__waiter *waiter, struct redlock__key *key,
                             int64_t now_ns)
 {
@@ -349,7 +432,7 @@ void redlock__waiter_update(struct redlock__waiter *waiter, struct redlock__key 
 
     if (!is_waiting(key))
         return;
-    if (wait->attempts == 0 && (head == NULL || key->owner != NULL || has_outage(head)))
+    if (wait->attempts == 0 && (head == NULL || key->owner != NULL || acts_alone(head)))
         end_wait(waiter, key, now_ns);
     else if (key->kind != REDLOCK__KEY_SEARCH)
         redlock__listener_listen(waiter->listeners, key, count_wanted_wakeups(key), now_ns);
@@ -372,6 +455,18 @@ static void begin_wait_if_needed(struct redlock__waiter *waiter, struct redlock_
     }
 }
 
+/* Return the local lease that is acquiring or holding a permit of `semaphore`, or NULL. */
+static const struct redlock__lease *find_permit_owner(const struct redlock__waiter *waiter,
+                                                      const struct redlock__key *semaphore,
+                                                      uint32_t number)
+{
+    char name[REDLOCK__PERMIT_KEY_LEN];
+    size_t len = redlock__permit_key(name, semaphore->bytes, semaphore->len, number);
+    const struct redlock__key *key = redlock__key_find(&waiter->leases->keys, name, len);
+
+    return key != NULL ? key->owner : NULL;
+}
+
 /* Choose a permit that no other local lease is using: a candidate, or any permit if the client is
  * not waiting. Return false if there is none. Clients that choose at random rarely split a vote. */
 static bool choose_permit(struct redlock__waiter *waiter, const struct redlock__lease *lease)
@@ -382,31 +477,41 @@ static bool choose_permit(struct redlock__waiter *waiter, const struct redlock__
     for (uint32_t i = 0; i < lease->permits; i++) {
         const struct redlock__permits *choice =
             redlock__permits_is_empty(&wait->unused) ? &wait->candidates : &wait->unused;
-        char name[REDLOCK__PERMIT_KEY_LEN];
-        const struct redlock__key *key;
 
         wait->chosen = (start + i) % lease->permits + 1;
         if (wait->state != WAIT_IDLE && !redlock__permits_has(choice, wait->chosen))
             continue;
-        key = redlock__key_find(
-            &waiter->leases->keys, name,
-            redlock__permit_key(name, lease->key->bytes, lease->key->len, wait->chosen));
-        if (key == NULL || key->owner == NULL)
+        if (find_permit_owner(waiter, lease->key, wait->chosen) == NULL)
             return true;
     }
     return false;
 }
 
 /* Forget the candidates that choose_permit() could not use. They are held by this client, or are
- * above its limit. A wake-up for such a permit could circulate forever if it were passed on. */
-static void drop_candidates(struct redlock__wait *wait)
+ * above its limit. A wake-up for such a permit could circulate forever if it were passed on. While
+ * the client is still acquiring one of them, which may fail, wait and return false instead. */
+static bool drop_candidates(struct redlock__waiter *waiter, const struct redlock__lease *head,
+                            int64_t now_ns)
 {
+    struct redlock__wait *wait = head->key->wait;
+    struct redlock__permits rest =
+        redlock__permits_is_empty(&wait->unused) ? wait->candidates : wait->unused;
     uint32_t number;
 
-    if (redlock__permits_is_empty(&wait->unused))
-        wait->candidates = (struct redlock__permits){0};
-    while ((number = redlock__permits_take(&wait->unused)) != 0)
+    while ((number = redlock__permits_take(&rest)) != 0) {
+        const struct redlock__lease *owner = find_permit_owner(waiter, head->key, number);
+
+        if (owner != NULL && !redlock__lease_has_deadline(owner)) {
+            redlock__lease_table_recheck_at(waiter->leases,
+                                            redlock__after_ms(now_ns, PERMIT_POLL_MS));
+            return false;
+        }
         redlock__permits_remove(&wait->candidates, number);
+        redlock__permits_remove(&wait->unused, number);
+    }
+    if (redlock__permits_is_empty(&wait->candidates))
+        record_busy(waiter, head->key, now_ns);
+    return true;
 }
 
 bool redlock__waiter_advance(struct redlock__waiter *waiter, struct redlock__lease *lease,
@@ -419,7 +524,7 @@ bool redlock__waiter_advance(struct redlock__waiter *waiter, struct redlock__lea
         redlock__lease_stop(lease, REDLOCK_ERR_MEMORY);
         return false;
     }
-    if (is_waiting(key) && has_outage(lease))
+    if (is_waiting(key) && acts_alone(lease))
         redlock__waiter_update(waiter, key, now_ns);
     if (!is_waiting(key))
         begin_wait_if_needed(waiter, lease, now_ns);
@@ -428,7 +533,7 @@ bool redlock__waiter_advance(struct redlock__waiter *waiter, struct redlock__lea
 
         if (is_waiting(key)) {
             continue_poll(waiter, lease, now_ns);
-            if (!has_outage(lease))
+            if (!redlock__lease_has_outage(lease))
                 redlock__waiter_update(waiter, key, now_ns);
         }
         step = next_step(waiter, lease, now_ns);
@@ -444,10 +549,10 @@ bool redlock__waiter_advance(struct redlock__waiter *waiter, struct redlock__lea
             begin_poll(waiter, lease, now_ns);
         else if (lease->permits == 0 || choose_permit(waiter, lease))
             return true;
-        else if (is_waiting(key))
-            drop_candidates(key->wait);
-        else
+        else if (!is_waiting(key))
             begin_wait(waiter, lease, false, now_ns);
+        else if (!drop_candidates(waiter, lease, now_ns))
+            return false;
     }
 }
 
@@ -477,6 +582,7 @@ void redlock__waiter_end_attempt(struct redlock__waiter *waiter, struct redlock_
     struct redlock__wait *wait = redlock__queue_key(lease)->wait;
     uint32_t number = lease->attempt.permit;
 
+    record_failed_attempt(waiter, lease, now_ns);
     if (number == 0 || lease->state == REDLOCK__LEASE_ACQUIRING)
         return;
     assert(wait->attempts > 0 && wait->state != WAIT_IDLE);

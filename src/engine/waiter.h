@@ -36,6 +36,20 @@ struct redlock__waiter {
     struct redlock__listener_table *listeners;
 };
 
+/* ---- Answers for the whole queue ---- */
+
+/* Make the head of the queue ask the nodes before the wait of a new acquire ends. */
+void redlock__waiter_request_answer(const struct redlock__waiter *waiter,
+                                    const struct redlock__lease *lease, int64_t now_ns);
+
+/* If this client holds the key, record that it is busy, and end its acquires that have no wait. */
+void redlock__waiter_check_local_owner(struct redlock__waiter *waiter, struct redlock__key *key,
+                                       int64_t now_ns);
+
+/* Return true if the client has seen an owner of the key since the acquire began, and no outage
+ * after that. Older evidence would hide an outage. */
+bool redlock__waiter_saw_owner(const struct redlock__lease *lease);
+
 /* ---- Acquires ---- */
 
 /* Act for the head of a queue whose key has no local owner. Return true if its attempt is due.

@@ -30,6 +30,11 @@ void redlock__backoff_start(struct redlock__backoff *backoff, int64_t wait_ms, i
     backoff->wait_until_ns = wait_ms > 0 ? redlock__after_ms(now_ns, wait_ms) : REDLOCK__NEVER;
 }
 
+void redlock__backoff_limit(struct redlock__backoff *backoff, int64_t end_ns)
+{
+    backoff->wait_until_ns = redlock__min(backoff->wait_until_ns, end_ns);
+}
+
 /* Return the current upper bound of the delay. */
 static int64_t max_delay_ms(const struct redlock__backoff *backoff)
 {

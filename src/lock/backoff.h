@@ -16,7 +16,7 @@
 struct redlock__backoff {
     /* Written by lock/backoff.c. */
     int64_t base_ms, cap_ms;
-    int64_t wait_until_ns; /* end of a timed wait, or REDLOCK__NEVER */
+    int64_t wait_until_ns; /* when the acquire times out, or REDLOCK__NEVER */
     int64_t retry_ns;      /* earliest time of the next attempt */
     uint8_t tries;         /* the exponent */
     bool single_attempt;   /* the acquire does not retry */
@@ -28,6 +28,9 @@ void redlock__backoff_init(struct redlock__backoff *backoff, int64_t cap_ms);
 /* Start a wait whose first attempt is due at once. wait_ms is the timeout, 0 for a single attempt,
  * or REDLOCK_WAIT_FOREVER. */
 void redlock__backoff_start(struct redlock__backoff *backoff, int64_t wait_ms, int64_t now_ns);
+
+/* Make the acquire time out no later than end_ns. */
+void redlock__backoff_limit(struct redlock__backoff *backoff, int64_t end_ns);
 
 /* Set the retry time after an attempt that began at start_ns has failed. The delay is cut short if
  * that lets a final attempt finish before the wait ends. Returns false, changing nothing, for a

@@ -187,9 +187,30 @@ void redlock__key_table_destroy(struct redlock__key_table *keys)
 
 /* ---- Wait queues ---- */
 
+struct redlock__lease *redlock__queue_head(const struct redlock__key *key)
+{
+    struct redlock__lease *first_try = redlock__queue_first_try(key);
+    struct redlock__lease *waiter =
+        REDLOCK__CONTAINER(key->queue.first, struct redlock__lease, queue_link);
+
+    if (first_try == NULL)
+        return waiter;
+    if (waiter == NULL || redlock__lease_has_outage(waiter))
+        return first_try;
+    return first_try->acquire.last_reason == REDLOCK_PENDING ? waiter : first_try;
+}
+
+/* Return the list in which the lease is while it is queued. */
+static struct redlock__list *choose_list(const struct redlock__lease *lease)
+{
+    struct redlock__key *key = redlock__queue_key(lease);
+
+    return lease->backoff.single_attempt && lease->permits == 0 ? &key->tries : &key->queue;
+}
+
 void redlock__queue_leave(struct redlock__lease *lease)
 {
-    redlock__list_remove(&redlock__queue_key(lease)->queue, &lease->queue_link);
+    redlock__list_remove(choose_list(lease), &lease->queue_link);
     if (lease->key->owner == lease)
         lease->key->owner = NULL;
 }
@@ -206,19 +227,7 @@ void redlock__queue_join(struct redlock__lease *lease, bool at_head)
     if (lease->key->owner == lease)
         lease->key->owner = NULL;
     if (at_head && !redlock__is_linked(&lease->queue_link))
-        redlock__list_prepend(&lease->key->queue, &lease->queue_link);
+        redlock__list_prepend(choose_list(lease), &lease->queue_link);
     else
-        redlock__list_append(&lease->key->queue, &lease->queue_link);
-}
-
-bool redlock__queue_inherit_outage(struct redlock__lease *lease)
-{
-    const struct redlock__key *key = lease->key;
-    const struct redlock__lease *ahead = key->owner != NULL ? key->owner : redlock__queue_head(key);
-
-    if (ahead == NULL || ahead == lease || ahead->op != REDLOCK__OP_ACQUIRE ||
-        ahead->acquire.last_reason != REDLOCK_NO_QUORUM)
-        return false;
-    redlock__lease_report_outage(lease, ahead);
-    return true;
+        redlock__list_append(choose_list(lease), &lease->queue_link);
 }

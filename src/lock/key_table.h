@@ -5,6 +5,9 @@
  * owner of a key is the local lease that is acquiring or holding it. The head waits while the key
  * has an owner.
  *
+ * What the head learns of an owner answers the acquires behind it, but only those that had begun by
+ * then. Acquires without a wait are in a list of their own, because that answer ends them all.
+ *
  * A semaphore has an entry too, which never has an owner. A lease waits in its queue, and moves to
  * the entry of a permit for each attempt.
  */
@@ -34,14 +37,17 @@ struct redlock__key {
     uint64_t hash;
     struct redlock__lease *owner; /* local lease that is acquiring or holding, or NULL */
     struct redlock__list queue;   /* the local leases that wait for the key */
+    struct redlock__list tries;   /* those that try a lock without a wait, and are not in `queue` */
     struct redlock__list claims;  /* oldest first; freed with the table */
     uint32_t refs;
     uint16_t len;
     uint8_t kind; /* an enum redlock__key_kind */
 
     /* Written by engine/waiter.c. */
-    uint8_t handovers;          /* local handovers since the last pause for other clients */
-    int64_t yield_until_ns;     /* until then, new acquires leave the key to other clients */
+    uint8_t handovers;      /* local handovers since the last pause for other clients */
+    int64_t yield_until_ns; /* until then, new acquires leave the key to other clients */
+    int64_t busy_ns;        /* when the key was last seen to have an owner; 0 after an outage */
+    int64_t ask_by_ns; /* a queued acquire needs the nodes to be asked by then; 0 if none does */
     struct redlock__wait *wait; /* NULL until needed; freed with the key */
 
     /* Written by lock/key_table.c. */
@@ -90,11 +96,16 @@ static inline struct redlock__key *redlock__queue_key(const struct redlock__leas
     return lease->semaphore != NULL ? lease->semaphore : lease->key;
 }
 
-/* Return the first lease in the key's queue, or NULL if the queue is empty. */
-static inline struct redlock__lease *redlock__queue_head(const struct redlock__key *key)
+/* Return the first lease that tries the lock without a wait, or NULL. */
+static inline struct redlock__lease *redlock__queue_first_try(const struct redlock__key *key)
 {
-    return REDLOCK__CONTAINER(key->queue.first, struct redlock__lease, queue_link);
+    return REDLOCK__CONTAINER(key->tries.first, struct redlock__lease, queue_link);
 }
+
+/* Return the queued lease that acts next, or NULL if there is none. That is the first waiter. An
+ * acquire without a wait goes before it only to repeat its attempt, or if the waiter is backing off
+ * from an outage. */
+struct redlock__lease *redlock__queue_head(const struct redlock__key *key);
 
 /* Remove a lease from its queue, or end its ownership of its key. It may have neither. */
 void redlock__queue_leave(struct redlock__lease *lease);
@@ -104,9 +115,5 @@ void redlock__queue_take_ownership(struct redlock__lease *lease);
 
 /* Add a lease to its key's queue, unless it is already queued. An owner gives up that role. */
 void redlock__queue_join(struct redlock__lease *lease, bool at_head);
-
-/* If `lease` is behind another local acquire whose last attempt found no quorum, report that outage
- * as its own and return true. An outage must not look like a busy lock. */
-bool redlock__queue_inherit_outage(struct redlock__lease *lease);
 
 #endif

@@ -99,6 +99,17 @@ const char *redlock__lease_vote_text(const struct redlock__lease *lease, uint32_
     return "";
 }
 
+void redlock__lease_copy_votes(struct redlock__lease *lease, const struct redlock__lease *from)
+{
+    for (uint32_t i = 0; i < lease->node_count; i++) {
+        redlock__lease_record_vote(lease, redlock__node_bit(i), from->nodes[i].vote,
+                                   redlock__lease_vote_text(from, i), 0);
+        redlock__lease_record_peer(lease, i, from->nodes[i].peer);
+        lease->nodes[i].refusal = from->nodes[i].refusal;
+        lease->nodes[i].elapsed_us = from->nodes[i].elapsed_us;
+    }
+}
+
 /* ---- State ---- */
 
 /* Complete the application's operation, if any, with `result`, and raise the DONE event. */
@@ -521,16 +532,11 @@ void redlock__lease_start_acquire(struct redlock__lease *lease, int64_t wait_ms,
     redlock__backoff_start(&lease->backoff, wait_ms, now_ns);
 }
 
-void redlock__lease_report_outage(struct redlock__lease *lease, const struct redlock__lease *ahead)
+void redlock__lease_set_reason(struct redlock__lease *lease, int reason)
 {
-    lease->acquire.last_reason = REDLOCK_NO_QUORUM;
-    for (uint32_t i = 0; ahead != NULL && i < lease->node_count; i++) {
-        redlock__lease_record_vote(lease, redlock__node_bit(i), ahead->nodes[i].vote,
-                                   redlock__lease_vote_text(ahead, i), 0);
-        redlock__lease_record_peer(lease, i, ahead->nodes[i].peer);
-        lease->nodes[i].refusal = ahead->nodes[i].refusal;
-        lease->nodes[i].elapsed_us = ahead->nodes[i].elapsed_us;
-    }
+    if (reason == REDLOCK_BUSY && redlock__lease_has_outage(lease))
+        clear_votes(lease);
+    lease->acquire.last_reason = reason;
 }
 
 void redlock__lease_expect_leftovers(struct redlock__lease *lease, uint32_t nodes)
@@ -618,6 +624,13 @@ static void set_hold_limit(struct redlock__lease *lease, int64_t start_ns)
 {
     if (lease->max_hold_ms > 0 && !lease->provisional)
         lease->hold_limit_ns = redlock__after_ms(start_ns, lease->max_hold_ms);
+}
+
+bool redlock__lease_met_other_owner(const struct redlock__lease *lease)
+{
+    uint32_t refusals = lease->round.other_owner & ~lease->acquire.leftovers;
+
+    return refusals != 0 && has_quorum(lease, lease->round.ours | refusals);
 }
 
 /* Return the result of an attempt that got no quorum of grants. If the client took the key of its
@@ -1151,22 +1164,15 @@ int64_t redlock__lease_next_deadline(const struct redlock__lease *lease)
 
 /* Fail an acquire whose wait has ended. A complete attempt explains the failure better than an
  * interrupted one, so its reason takes precedence. */
-static void time_out_acquire(struct redlock__lease *lease, uint64_t *random, int64_t now_ns)
+static void time_out_acquire(struct redlock__lease *lease, int64_t now_ns)
 {
-    int previous_reason = lease->acquire.last_reason;
+    int reason = REDLOCK_NO_QUORUM;
 
-    if (lease->state == REDLOCK__LEASE_ACQUIRING) {
-        if (redlock__round_give_up(&lease->round))
-            finish_attempt(lease, random, now_ns);
-        else /* The grants were decided, but the fencing commit has not begun. */
-            fail_attempt(lease, REDLOCK_NO_QUORUM, random, now_ns);
-        if (previous_reason != REDLOCK_PENDING)
-            lease->result = previous_reason;
-        return;
-    }
-    give_up_acquire(lease, lease->acquire.last_reason == REDLOCK_PENDING
-                               ? REDLOCK_TIMED_OUT
-                               : lease->acquire.last_reason);
+    if (lease->state == REDLOCK__LEASE_ACQUIRING && redlock__round_give_up(&lease->round))
+        reason = explain_failed_attempt(lease, now_ns);
+    if (lease->acquire.last_reason != REDLOCK_PENDING)
+        reason = lease->acquire.last_reason;
+    redlock__lease_stop(lease, reason);
 }
 
 bool redlock__lease_join_renewal(struct redlock__lease *lease, int64_t now_ns)
@@ -1181,14 +1187,14 @@ bool redlock__lease_join_renewal(struct redlock__lease *lease, int64_t now_ns)
     return true;
 }
 
-void redlock__lease_handle_deadline(struct redlock__lease *lease, uint64_t *random, int64_t now_ns)
+void redlock__lease_handle_deadline(struct redlock__lease *lease, int64_t now_ns)
 {
     if (now_ns >= detach_deadline(lease))
         lease->awaited = 0;
     if (now_ns < redlock__lease_next_deadline(lease))
         return;
     if (lease->state == REDLOCK__LEASE_WAITING || lease->state == REDLOCK__LEASE_ACQUIRING) {
-        time_out_acquire(lease, random, now_ns);
+        time_out_acquire(lease, now_ns);
         return;
     }
     if (lease->setback == REDLOCK__LOSS_NONE && has_stalled(lease, now_ns))

@@ -311,9 +311,23 @@ redlock_event redlock__lease_take_event(struct redlock__lease *lease);
 /* Separate the lease from its claim, and return the claim, which may be NULL. */
 struct redlock__claim *redlock__lease_drop_claim(struct redlock__lease *lease);
 
-/* Make REDLOCK_NO_QUORUM the result of an acquire whose wait ends before its first attempt. If
- * `ahead` is not NULL, copy the per-node results of that lease, which found no quorum. */
-void redlock__lease_report_outage(struct redlock__lease *lease, const struct redlock__lease *ahead);
+/* Return true if the last attempt of an acquire failed for another reason than an owner. */
+static inline bool redlock__lease_has_outage(const struct redlock__lease *lease)
+{
+    return lease->acquire.last_reason != REDLOCK_PENDING &&
+           lease->acquire.last_reason != REDLOCK_BUSY;
+}
+
+/* Return true if a quorum has replied to the latest attempt, and some node had another owner. A
+ * refusal that the client's own leftover key may have caused does not count. */
+bool redlock__lease_met_other_owner(const struct redlock__lease *lease);
+
+/* Set the result of an acquire whose time is up. A busy lock clears the per-node results of an
+ * earlier outage. */
+void redlock__lease_set_reason(struct redlock__lease *lease, int reason);
+
+/* Copy the per-node results of `from`, for diagnostics. */
+void redlock__lease_copy_votes(struct redlock__lease *lease, const struct redlock__lease *from);
 
 /* Record that `nodes` may store the key of an earlier, failed attempt of this client. If the
  * running attempt finds the lock busy only on their word, it reports an outage. */
@@ -424,7 +438,7 @@ int64_t redlock__lease_next_deadline(const struct redlock__lease *lease);
 bool redlock__lease_join_renewal(struct redlock__lease *lease, int64_t now_ns);
 
 /* Perform the timed transition that is due, if any. Expiry takes precedence over renewal. */
-void redlock__lease_handle_deadline(struct redlock__lease *lease, uint64_t *random, int64_t now_ns);
+void redlock__lease_handle_deadline(struct redlock__lease *lease, int64_t now_ns);
 
 /* Store the vote, latency and a copy of `text` as the result of `nodes`, for diagnostics. This does
  * not affect the quorum. If out of memory, only the text is lost. */

@@ -570,6 +570,7 @@ START_TEST(test_process_returns_although_callbacks_keep_raising_events)
     switch_to_external_loop();
     request = lock_request(LONG_MS, 0);
     holder = start_acquire(client, "job", &request);
+    AWAIT(redlock_process(client) == 0 && redlock_poll_result(holder, NULL) == 0);
     request.options.on_event = retry_when_done;
     request.options.event_context = &request;
     (void)start_acquire(client, "job", &request);

@@ -58,16 +58,13 @@ static struct {
 static uint64_t deadline_calls;
 
 /* The linker's names. NOLINTBEGIN(bugprone-reserved-identifier) */
-void __real_redlock__lease_handle_deadline(struct redlock__lease *lease, uint64_t *random,
-                                           int64_t now_ns);
-void __wrap_redlock__lease_handle_deadline(struct redlock__lease *lease, uint64_t *random,
-                                           int64_t now_ns);
+void __real_redlock__lease_handle_deadline(struct redlock__lease *lease, int64_t now_ns);
+void __wrap_redlock__lease_handle_deadline(struct redlock__lease *lease, int64_t now_ns);
 
-void __wrap_redlock__lease_handle_deadline(struct redlock__lease *lease, uint64_t *random,
-                                           int64_t now_ns)
+void __wrap_redlock__lease_handle_deadline(struct redlock__lease *lease, int64_t now_ns)
 {
     deadline_calls++;
-    __real_redlock__lease_handle_deadline(lease, random, now_ns);
+    __real_redlock__lease_handle_deadline(lease, now_ns);
 }
 /* NOLINTEND(bugprone-reserved-identifier) */
 

@@ -47,7 +47,7 @@ static enum defect {
 } defect;
 static bool corrupted;
 
-typedef void deadline_fn(struct redlock__lease *lease, uint64_t *random, int64_t now_ns);
+typedef void deadline_fn(struct redlock__lease *lease, int64_t now_ns);
 typedef uint32_t restarted_fn(const struct redlock__monitor *monitor,
                               const struct redlock__lease *lease);
 typedef void attempt_fn(struct redlock__lease *lease, struct redlock__claim *claim, uint32_t young,
@@ -81,12 +81,11 @@ denied_fn __real_redlock__monitor_is_denied, __wrap_redlock__monitor_is_denied;
 handshake_fn __real_redlock__monitor_handshake_deadline, __wrap_redlock__monitor_handshake_deadline;
 afresh_fn __real_redlock__pool_start_afresh, __wrap_redlock__pool_start_afresh;
 
-void __wrap_redlock__lease_handle_deadline(struct redlock__lease *lease, uint64_t *random,
-                                           int64_t now_ns)
+void __wrap_redlock__lease_handle_deadline(struct redlock__lease *lease, int64_t now_ns)
 {
     if (defect == FORGETS_REPORTED_DEADLINE && !redlock__lease_is_held(lease, now_ns))
         lease->promised_ns = redlock__min(lease->promised_ns, now_ns);
-    __real_redlock__lease_handle_deadline(lease, random, now_ns);
+    __real_redlock__lease_handle_deadline(lease, now_ns);
 }
 
 uint32_t __wrap_redlock__monitor_restarted_nodes(const struct redlock__monitor *monitor,

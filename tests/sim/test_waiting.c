@@ -66,7 +66,7 @@ START_TEST(test_wait_behind_a_local_holder_times_out)
     struct sim_lock *held = sim_lock_now(sim, 0, "k", 10000);
     int64_t start_ns = sim->now_ns;
     struct sim_lock *waiter = start_waiter(sim, 0, "k", 300);
-    ck_assert_int_eq(sim_wait(sim, waiter), REDLOCK_TIMED_OUT);
+    ck_assert_int_eq(sim_wait(sim, waiter), REDLOCK_BUSY);
     ck_assert_int_le(sim->now_ns - start_ns, 301 * SIM_MS);
     sim_free_lock(sim, waiter, false);
     scenario_release_and_end(sim, held);

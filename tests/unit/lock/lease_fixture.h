@@ -178,7 +178,7 @@ static inline void extend(int64_t ttl_ms, int64_t ms)
 /* Run the lease's timer handler. */
 static inline void tick(int64_t ms)
 {
-    redlock__lease_handle_deadline(lease, &random_state, at(ms));
+    redlock__lease_handle_deadline(lease, at(ms));
 }
 
 /* Check that the lease requested the release of its claim, and drop the claim. */

@@ -108,7 +108,7 @@ START_TEST(test_min_validity_ends_the_hold_early)
     ck_assert(redlock__lease_is_held(lease, end - 1));
     ck_assert(!redlock__lease_is_held(lease, end));
     ck_assert_int_eq(redlock__lease_next_deadline(lease), end);
-    redlock__lease_handle_deadline(lease, &random_state, end);
+    redlock__lease_handle_deadline(lease, end);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_LOST);
     ck_assert_int_eq(redlock__lease_lost_reason(lease), REDLOCK_EXPIRED);
 }
@@ -178,15 +178,15 @@ START_TEST(test_wait_timeout_reports_the_last_reason)
     start_acquire();
     if (_i == 1) {
         attempt(0);
-        replies("sss", 1);
+        replies("xxx", 1);
         ck_assert_int_eq(lease->state, REDLOCK__LEASE_WAITING);
         abandon();
     }
     ck_assert_int_eq(redlock__lease_next_deadline(lease), at(50));
-    redlock__lease_handle_deadline(lease, &random_state, at(50) - 1);
+    redlock__lease_handle_deadline(lease, at(50) - 1);
     ck_assert_int_eq(lease->op, REDLOCK__OP_ACQUIRE);
     tick(50);
-    ck_assert_int_eq(lease->result, _i == 1 ? REDLOCK_NO_QUORUM : REDLOCK_TIMED_OUT);
+    ck_assert_int_eq(lease->result, _i == 1 ? REDLOCK_BUSY : REDLOCK_NO_QUORUM);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_ENDED);
 }
 END_TEST
@@ -334,7 +334,7 @@ END_TEST
 START_TEST(test_release_of_a_lost_lease_returns_the_reason)
 {
     hold("ooo");
-    redlock__lease_handle_deadline(lease, &random_state, at(TTL_MS));
+    redlock__lease_handle_deadline(lease, at(TTL_MS));
     abandon();
     redlock__lease_start_release(lease);
     ck_assert_int_eq(lease->result, REDLOCK_EXPIRED);

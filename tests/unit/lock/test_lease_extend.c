@@ -50,10 +50,10 @@ START_TEST(test_keys_stay_until_the_latest_reported_deadline)
     hold("ooo");
     extend(100, 10);
     replies("ooo", 11);
-    redlock__lease_handle_deadline(lease, &random_state, reported_ns - 1);
+    redlock__lease_handle_deadline(lease, reported_ns - 1);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_LOST);
     ck_assert_uint_eq(take_wants(), 0);
-    redlock__lease_handle_deadline(lease, &random_state, reported_ns);
+    redlock__lease_handle_deadline(lease, reported_ns);
     ck_assert_uint_eq(take_wants(), REDLOCK__WANT_ABANDON);
 }
 END_TEST
@@ -175,7 +175,7 @@ START_TEST(test_extend_after_the_deadline_fails_as_expired)
     extend(TTL_MS, 900);
     replies("oo", 950);
     int64_t end = redlock__held_until(lease->deadline_ns, 0);
-    redlock__lease_handle_deadline(lease, &random_state, end); /* timers run before replies */
+    redlock__lease_handle_deadline(lease, end); /* timers run before replies */
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_LOST);
     ck_assert_int_eq(lease->result, REDLOCK_EXPIRED);
     replies("..o", 990);
@@ -188,7 +188,7 @@ END_TEST
 START_TEST(test_extend_of_a_lost_lease_returns_the_reason)
 {
     hold("ooo");
-    redlock__lease_handle_deadline(lease, &random_state, at(TTL_MS));
+    redlock__lease_handle_deadline(lease, at(TTL_MS));
     ck_assert_uint_eq(take_wants(), REDLOCK__WANT_ABANDON);
     redlock__lease_start_extend(lease, TTL_MS);
     ck_assert_int_eq(lease->result, REDLOCK_EXPIRED);
@@ -256,7 +256,7 @@ START_TEST(test_failing_and_lost_are_each_reported_once)
     int64_t end = redlock__held_until(lease->deadline_ns, 0);
     for (int k = 0; k < 100 && lease->state != REDLOCK__LEASE_LOST; k++) {
         int64_t due = redlock__lease_next_deadline(lease);
-        redlock__lease_handle_deadline(lease, &random_state, due);
+        redlock__lease_handle_deadline(lease, due);
         if (lease->state == REDLOCK__LEASE_HELD) {
             begin_extend((due - t0) / REDLOCK__MS + 1);
             replies("sssss", (due - t0) / REDLOCK__MS + 2);
@@ -308,7 +308,7 @@ START_TEST(test_max_hold_ends_renewal_and_the_lease)
     replies("ooo", 801);
     ck_assert_int_eq(lease->deadline_ns, at(1500));
     ck_assert_int_eq(lease->renewal.due_ns, REDLOCK__NEVER);
-    redlock__lease_handle_deadline(lease, &random_state, at(1500));
+    redlock__lease_handle_deadline(lease, at(1500));
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_LOST);
 }
 END_TEST

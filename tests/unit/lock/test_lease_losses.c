@@ -43,7 +43,7 @@ static void assert_lost(int reason)
     ck_assert_int_eq(redlock__lease_lost_reason(lease), reason);
     ck_assert_int_eq(lease->deadline_ns, 0);
     ck_assert_uint_ne(take_events() & REDLOCK__EVENT_BIT_LOST, 0);
-    redlock__lease_handle_deadline(lease, &random_state, lease->promised_ns);
+    redlock__lease_handle_deadline(lease, lease->promised_ns);
     ck_assert_uint_eq(take_wants(), REDLOCK__WANT_ABANDON);
 }
 
