@@ -77,6 +77,24 @@ void redlock__probe_locks(struct redlock__probe *probe, struct redlock__router *
         start_probe(probe, router, lease, REDLOCK__CMD_PROBE_PERMITS, voters, needed, now_ns);
 }
 
+void redlock__probe_split(struct redlock__probe *probe, struct redlock__router *router,
+                          const struct redlock__monitor *monitor,
+                          const struct redlock__lease *lease, int64_t now_ns)
+{
+    uint32_t voters = redlock__monitor_voters(monitor);
+    uint32_t nodes = voters & (lease->acquire.busy_nodes | ~router->pool->slow_nodes);
+    /* Fewer refusals than usual are enough while a node hangs, or is young. */
+    int64_t needed = redlock__min((int64_t)redlock__count_nodes(voters) - lease->quorum + 1,
+                                  redlock__count_nodes(lease->acquire.busy_nodes));
+
+    if (needed <= 0)
+        start_probe(probe, router, lease, REDLOCK__CMD_PROBE, 0, 1, now_ns);
+    else
+        start_probe(probe, router, lease,
+                    lease->permits == 0 ? REDLOCK__CMD_PROBE : REDLOCK__CMD_PROBE_PERMITS, nodes,
+                    (uint32_t)needed, now_ns);
+}
+
 void redlock__probe_turns(struct redlock__probe *probe, struct redlock__router *router,
                           uint32_t node, const struct redlock__lease *lease, int64_t now_ns)
 {

@@ -41,6 +41,12 @@ void redlock__probe_locks(struct redlock__probe *probe, struct redlock__router *
                           const struct redlock__monitor *monitor,
                           const struct redlock__lease *lease, int64_t now_ns);
 
+/* Start a probe for the same locks after an attempt that may have split the vote. It asks every
+ * responsive node, because the winner need not be the client whose keys refused that attempt. */
+void redlock__probe_split(struct redlock__probe *probe, struct redlock__router *router,
+                          const struct redlock__monitor *monitor,
+                          const struct redlock__lease *lease, int64_t now_ns);
+
 /* Start a probe for the turn keys of the same locks, on their wake-up `node`. All count as absent
  * at once if that node is disconnected, or has stopped replying in time. */
 void redlock__probe_turns(struct redlock__probe *probe, struct redlock__router *router,

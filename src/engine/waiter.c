@@ -514,18 +514,60 @@ static bool drop_candidates(struct redlock__waiter *waiter, const struct redlock
     return true;
 }
 
+/*
+ * Look for the winner, after an attempt without a wait got only some of the grants. Return true if
+ * there is none, so that the acquire may go on. Otherwise probe, or end the acquire as busy.
+ *
+ * An owner keeps its keys, and the losers of a split vote release theirs, so the last loser finds
+ * the lock absent. To keep the losers apart, each probes once more for every node before the first
+ * that granted its attempt. If they slept instead, they could miss a short job and run it again.
+ */
+static bool resolve_split(struct redlock__waiter *waiter, struct redlock__lease *lease,
+                          int64_t now_ns)
+{
+    struct redlock__wait *wait = lease->key->wait;
+    uint32_t rank = redlock__first_node(lease->acquire.split_nodes);
+
+    while (now_ns < lease->start_deadline_ns) {
+        if (now_ns < lease->backoff.retry_ns) {
+            redlock__lease_table_recheck_at(waiter->leases, lease->backoff.retry_ns);
+            return false;
+        }
+        if (lease->attempt.probes > 0 && wait->probe.pending != 0)
+            return false;
+        if (lease->attempt.probes > 0 && redlock__permits_is_empty(&wait->probe.absent)) {
+            redlock__lease_stop(lease, REDLOCK_BUSY);
+            return false;
+        }
+        if (lease->attempt.probes > rank)
+            break;
+        lease->attempt.probes++;
+        redlock__probe_split(&wait->probe, waiter->router, waiter->monitor, lease, now_ns);
+    }
+    if (lease->permits != 0 && now_ns < lease->start_deadline_ns) { /* It needs no further poll. */
+        wait->candidates = wait->probe.absent;
+        go_to_sleep(waiter, wait, REDLOCK__NEVER, now_ns);
+    }
+    lease->attempt.probes = 0;
+    redlock__lease_end_split(lease);
+    return true;
+}
+
 bool redlock__waiter_advance(struct redlock__waiter *waiter, struct redlock__lease *lease,
                              int64_t now_ns)
 {
     struct redlock__key *key = lease->key;
+    bool is_split = lease->acquire.split_nodes != 0;
 
     assert(redlock__queue_head(key) == lease && key->owner == NULL);
-    if (lease->permits != 0 && ensure_wait(key) == NULL) {
+    if ((lease->permits != 0 || is_split) && ensure_wait(key) == NULL) {
         redlock__lease_stop(lease, REDLOCK_ERR_MEMORY);
         return false;
     }
     if (is_waiting(key) && acts_alone(lease))
         redlock__waiter_update(waiter, key, now_ns);
+    if (is_split && !resolve_split(waiter, lease, now_ns))
+        return false;
     if (!is_waiting(key))
         begin_wait_if_needed(waiter, lease, now_ns);
     for (;;) {

@@ -54,7 +54,7 @@ bool redlock__waiter_saw_owner(const struct redlock__lease *lease);
 
 /* Act for the head of a queue whose key has no local owner. Return true if its attempt is due.
  * Otherwise poll if that is due, and arrange for the lease to be run again. The lease fails if it
- * has no wait and finds every permit held, or if memory runs out. */
+ * has no wait and finds the winner of a vote or every permit held, or if memory runs out. */
 bool redlock__waiter_advance(struct redlock__waiter *waiter, struct redlock__lease *lease,
                              int64_t now_ns);
 

@@ -12,6 +12,9 @@ enum {
     /* The limit on repeats of an acquire without a wait. A node sends several replies when the
      * monitor samples it, and each can reveal an event that voids its vote. */
     REPEATS_PER_NODE = 4,
+    SPLIT_REPEATS = 3, /* the limit on such repeats after a split vote */
+    SPLIT_DIVISOR = 4, /* the other losers get this fraction of an attempt to release their keys */
+    MAX_SPLIT_MS = 5,  /* but no more than this, because the attempt may have stalled */
     CAP_ATTEMPTS = 16, /* a widened cap has room for this many attempts */
     MAX_WIDENED_MS = 1000,
     MAX_TRIES = 40 /* enough doublings to reach any cap from 1 ms */
@@ -86,5 +89,16 @@ bool redlock__backoff_repeat(struct redlock__backoff *backoff, uint32_t node_cou
         return false;
     backoff->tries++;
     backoff->retry_ns = now_ns;
+    return true;
+}
+
+bool redlock__backoff_repeat_split(struct redlock__backoff *backoff, int64_t attempt_ns,
+                                   int64_t now_ns)
+{
+    if (!backoff->single_attempt || backoff->tries >= SPLIT_REPEATS)
+        return false;
+    backoff->tries++;
+    backoff->retry_ns =
+        now_ns + redlock__min(attempt_ns / SPLIT_DIVISOR, redlock__ms_to_ns(MAX_SPLIT_MS));
     return true;
 }

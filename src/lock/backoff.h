@@ -47,4 +47,9 @@ void redlock__backoff_widen(struct redlock__backoff *backoff, int64_t attempt_ns
  * or has been repeated a few times for each node. */
 bool redlock__backoff_repeat(struct redlock__backoff *backoff, uint32_t node_count, int64_t now_ns);
 
+/* Set the retry time to that of the first probe, after a single attempt that took attempt_ns and
+ * may have split the vote. Return false if the acquire has a wait, or has used its repeats. */
+bool redlock__backoff_repeat_split(struct redlock__backoff *backoff, int64_t attempt_ns,
+                                   int64_t now_ns);
+
 #endif

@@ -568,21 +568,30 @@ static void give_up_acquire(struct redlock__lease *lease, int reason)
     finish_operation(lease, reason);
 }
 
-/* Schedule another attempt if the wait allows one, and otherwise fail the acquire with `reason`. */
-static void retry_or_give_up(struct redlock__lease *lease, int reason, uint64_t *random,
-                             int64_t now_ns)
+/* Schedule what follows a failed attempt. Return false if the acquire must fail with it. */
+static bool schedule_retry(struct redlock__lease *lease, uint64_t *random, int64_t now_ns)
 {
-    /* Without a wait, a semaphore is busy only when engine/waiter.c finds no other permit. */
-    bool searching = lease->permits != 0 && lease->backoff.single_attempt && reason == REDLOCK_BUSY;
+    const struct redlock__round *round = &lease->round;
+    bool is_busy = lease->acquire.last_reason == REDLOCK_BUSY;
+    /* A semaphore is busy only when engine/waiter.c finds no other permit. */
+    bool is_searching = is_busy && lease->permits != 0;
 
-    lease->acquire.last_reason = reason;
-    if (searching ||
-        (should_repeat(lease, now_ns) &&
-         redlock__backoff_repeat(&lease->backoff, lease->node_count, now_ns)) ||
-        redlock__backoff_retry(&lease->backoff, lease->round.start_ns, random, now_ns))
-        lease->state = REDLOCK__LEASE_WAITING;
-    else
-        give_up_acquire(lease, reason);
+    if (!lease->backoff.single_attempt)
+        return redlock__backoff_retry(&lease->backoff, round->start_ns, random, now_ns);
+    if (!is_searching && should_repeat(lease, now_ns))
+        return redlock__backoff_repeat(&lease->backoff, lease->node_count, now_ns);
+    /* If some nodes granted the lock, perhaps no client got a quorum. engine/waiter.c finds out. */
+    if (is_busy && round->ours != 0 && now_ns < lease->start_deadline_ns &&
+        redlock__backoff_repeat_split(&lease->backoff, now_ns - round->start_ns, now_ns)) {
+        lease->acquire.split_nodes = round->ours;
+        return true;
+    }
+    return is_searching;
+}
+
+void redlock__lease_end_split(struct redlock__lease *lease)
+{
+    lease->acquire.split_nodes = 0;
 }
 
 /* Request the release of a failed attempt's keys (Redlock step 5), then retry or give up. */
@@ -595,7 +604,11 @@ static void fail_attempt(struct redlock__lease *lease, int reason, uint64_t *ran
     lease->wants |= REDLOCK__WANT_ABANDON;
     if (reason == REDLOCK_BUSY && lease->round.ours != 0)
         redlock__backoff_widen(&lease->backoff, now_ns - lease->round.start_ns);
-    retry_or_give_up(lease, reason, random, now_ns);
+    lease->acquire.last_reason = reason;
+    if (schedule_retry(lease, random, now_ns))
+        lease->state = REDLOCK__LEASE_WAITING;
+    else
+        give_up_acquire(lease, reason);
 }
 
 /* Choose the fencing token and request its commit. Return true if a quorum already has it. */

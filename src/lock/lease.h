@@ -163,6 +163,7 @@ struct redlock__lease {
     struct {
         uint16_t permit; /* its number if the running attempt began during a wait, otherwise 0 */
         bool woken;      /* a wake-up caused the attempt */
+        uint8_t probes;  /* sent since the attempt, if it may have split the vote */
     } attempt;
 
     /* Written by engine/throttle.c. */
@@ -214,6 +215,7 @@ struct redlock__lease {
         int last_reason;          /* why the last attempt failed, or REDLOCK_PENDING if none has */
         uint32_t busy_nodes;      /* nodes with another owner in the last attempt */
         uint32_t leftovers;       /* nodes on which that owner may be an earlier attempt */
+        uint32_t split_nodes;     /* its grants, while probes look for the winner of that vote */
     } acquire;
 
     struct {
@@ -332,6 +334,9 @@ void redlock__lease_copy_votes(struct redlock__lease *lease, const struct redloc
 /* Record that `nodes` may store the key of an earlier, failed attempt of this client. If the
  * running attempt finds the lock busy only on their word, it reports an outage. */
 void redlock__lease_expect_leftovers(struct redlock__lease *lease, uint32_t nodes);
+
+/* Record that the search for the winner of a split vote has ended. */
+void redlock__lease_end_split(struct redlock__lease *lease);
 
 /* Enter ACQUIRING and start collecting votes. The lease keeps `claim`, which tracks the attempt's
  * keys. Validity counts from now_ns, which must be read before any request is queued (Redlock step
