@@ -28,10 +28,12 @@ static bool try_conclude(struct redlock__probe *probe)
     uint32_t pending = redlock__count_nodes(probe->pending);
     bool undecided = false;
 
+    if (probe->missing > 0 && pending >= probe->missing)
+        return false;
     for (uint32_t number = 1; number <= probe->permits; number++) {
         uint32_t holders = probe->holders[number - 1];
 
-        if (holders + pending < probe->needed)
+        if (holders + pending < probe->needed || probe->missing > 0)
             redlock__permits_add(&probe->absent, number);
         undecided |= holders < probe->needed;
     }
@@ -52,6 +54,7 @@ static void start_probe(struct redlock__probe *probe, struct redlock__router *ro
     int64_t deadline_ns = redlock__pool_node_deadline(router->pool, lease->ttl_ms, now_ns);
 
     probe->needed = needed;
+    probe->missing = command == REDLOCK__CMD_PROBE_PERMITS ? lease->quorum : 0;
     probe->permits = lease->permits != 0 ? lease->permits : 1;
     memset(probe->holders, 0, probe->permits);
     probe->absent = (struct redlock__permits){0};
@@ -59,6 +62,11 @@ static void start_probe(struct redlock__probe *probe, struct redlock__router *ro
     probe->pending = redlock__router_request(router, nodes, &tag, &args, deadline_ns, now_ns);
     redlock__key_retain(key, redlock__count_nodes(probe->pending));
     (void)try_conclude(probe);
+}
+
+static enum redlock__command choose_command(const struct redlock__lease *lease)
+{
+    return lease->permits == 0 ? REDLOCK__CMD_PROBE : REDLOCK__CMD_PROBE_PERMITS;
 }
 
 void redlock__probe_locks(struct redlock__probe *probe, struct redlock__router *router,
@@ -69,7 +77,7 @@ void redlock__probe_locks(struct redlock__probe *probe, struct redlock__router *
     uint32_t needed = redlock__count_nodes(voters) - lease->quorum + 1;
 
     if (!redlock__monitor_has_quorum(monitor, voters))
-        start_probe(probe, router, lease, REDLOCK__CMD_PROBE, 0, 1, now_ns);
+        start_probe(probe, router, lease, choose_command(lease), 0, 1, now_ns);
     else if (lease->permits == 0)
         start_probe(probe, router, lease, REDLOCK__CMD_PROBE, choose_nodes(lease, voters, needed),
                     needed, now_ns);
@@ -88,11 +96,9 @@ void redlock__probe_split(struct redlock__probe *probe, struct redlock__router *
                                   redlock__count_nodes(lease->acquire.busy_nodes));
 
     if (needed <= 0)
-        start_probe(probe, router, lease, REDLOCK__CMD_PROBE, 0, 1, now_ns);
+        start_probe(probe, router, lease, choose_command(lease), 0, 1, now_ns);
     else
-        start_probe(probe, router, lease,
-                    lease->permits == 0 ? REDLOCK__CMD_PROBE : REDLOCK__CMD_PROBE_PERMITS, nodes,
-                    (uint32_t)needed, now_ns);
+        start_probe(probe, router, lease, choose_command(lease), nodes, (uint32_t)needed, now_ns);
 }
 
 void redlock__probe_turns(struct redlock__probe *probe, struct redlock__router *router,
@@ -127,6 +133,7 @@ bool redlock__probe_handle_event(struct redlock__probe *probe, uint32_t node,
         return false;
     probe->pending &= ~redlock__node_bit(node);
     if (reply->vote == REDLOCK_VOTE_OURS) { /* MGET */
+        probe->missing -= probe->missing > 0;
         for (uint32_t number = 1; number <= probe->permits; number++)
             if (redlock__permits_has(&reply->present, number))
                 probe->holders[number - 1]++;

@@ -5,6 +5,8 @@
  * v voters and the quorum q, an attempt must fail if v - q + 1 nodes have the key. A key counts as
  * absent as soon as the replies can no longer show that. An error or a timeout shows nothing, so a
  * probe never hides a lock that an attempt would acquire.
+ *
+ * A probe of permits can make an acquire report a busy semaphore, so a quorum must answer it.
  */
 #ifndef REDLOCK__PROBE_H
 #define REDLOCK__PROBE_H
@@ -26,6 +28,7 @@ struct redlock__probe {
     uint32_t number;  /* identifies the replies to the latest probe */
     uint32_t pending; /* nodes that are yet to reply; 0 once the probe has its result */
     uint32_t needed;  /* nodes that must have a key for it to count as present */
+    uint32_t missing; /* replies that a probe of permits still lacks for a quorum */
     uint32_t permits; /* the permits from 1 to this number are probed */
     uint8_t holders[REDLOCK_MAX_PERMITS]; /* for each permit, the nodes that have its key */
 

@@ -330,11 +330,13 @@ static void continue_poll(struct redlock__waiter *waiter, const struct redlock__
     }
     if (wait->state == WAIT_PROBING && probe->pending == 0) {
         bool own_turn = head->permits == 0 && now_ns < wait->turn_until_ns;
+        /* Without a quorum of replies, a turn key would hide the outage. */
+        bool respects_turns = !own_turn && is_listening(waiter, head->key) && probe->missing == 0;
 
         wait->absent = probe->absent;
         if (redlock__permits_is_empty(&probe->absent))
             go_to_sleep(waiter, wait, probe->expiry_ns, now_ns);
-        else if (own_turn || !is_listening(waiter, head->key)) /* It has no turn to wait for. */
+        else if (!respects_turns)
             adopt_absent_locks(waiter, wait, NULL, now_ns);
         else
             probe_turns(waiter, head, WAIT_CONFIRMING, now_ns);
