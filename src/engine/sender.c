@@ -218,6 +218,32 @@ static bool take_value(const struct redlock__claim *claim, struct redlock__reply
     return ours;
 }
 
+/* Return true if the request repeats a release within the minimum hold, whose lease still collects
+ * the nodes' results. The first one may have run and lost only its reply. */
+static bool is_repeated_hold(const struct request *request)
+{
+    return request->command == REDLOCK__CMD_RELEASE && request->ttl_ms > 0 &&
+           request->round_no == REDLOCK__NO_ROUND && request->claim->lease != NULL;
+}
+
+/* Return true if `reply` holds the value that a release of the claim stores for the minimum hold.
+ */
+static bool has_released_value(const struct redlock__claim *claim,
+                               const struct redlock__reply *reply)
+{
+    return reply->vote == REDLOCK_VOTE_OTHER_OWNER &&
+           strcmp(reply->text, redlock__value_released(redlock__claim_value(claim).text).text) == 0;
+}
+
+/* Return true if the reply to a release says too little, and the key's value must be read. A native
+ * command does not tell a missing key from another value. */
+static bool needs_owner_check(const struct request *request, bool is_script, redlock_vote vote)
+{
+    if (is_script)
+        return vote == REDLOCK_VOTE_OTHER_OWNER && is_repeated_hold(request);
+    return vote == REDLOCK_VOTE_FREE && (!is_stale(request) || is_repeated_hold(request));
+}
+
 /* Turn a reply into an error with the given text. */
 static void fail_reply(struct redlock__reply *reply, const char *text)
 {
@@ -233,14 +259,18 @@ static bool translate_reply(const struct request *request, enum redlock__command
     bool is_script = (redlock__commands[command].needs & REDLOCK__CAN_EVAL) != 0;
 
     if (command == REDLOCK__CMD_CHECK_OWNER) {
+        bool was_released = is_repeated_hold(request) && has_released_value(request->claim, reply);
+
         if (take_value(request->claim, reply)) /* The error makes the claim repeat the release. */
             fail_reply(reply, "a late SET recreated the key after the release");
+        else if (was_released)
+            reply->vote = REDLOCK_VOTE_OURS;
         return false;
     }
     if (command == REDLOCK__CMD_EXTEND_NATIVE) {
         if (take_value(request->claim, reply))
             reply->vote = REDLOCK_VOTE_OURS;
-    } else if (!is_script && reply->vote == REDLOCK_VOTE_FREE && !is_stale(request)) {
+    } else if (needs_owner_check(request, is_script, reply->vote)) {
         if (resend_as(request, REDLOCK__CMD_CHECK_OWNER, node))
             return true;
         fail_reply(reply, "the release deleted no key, and the owner could not be queried");

@@ -38,7 +38,7 @@ enum redlock__command {
     REDLOCK__CMD_DELEX,
     REDLOCK__CMD_HOLD, /* release, but keep the key for the rest of the minimum hold */
     REDLOCK__CMD_HOLD_NATIVE,
-    REDLOCK__CMD_CHECK_OWNER, /* follows a native release that deleted nothing */
+    REDLOCK__CMD_CHECK_OWNER, /* may follow a release that changed nothing */
 
     REDLOCK__CMD_WAIT_REPLICAS,
 

@@ -177,6 +177,29 @@ START_TEST(test_min_hold_counts_from_the_acquire)
 }
 END_TEST
 
+/* The server has native commands or not, and another owner has taken the key or not. */
+START_TEST(test_repeated_release_recognizes_only_its_own_min_hold)
+{
+    struct sim_config config = sim_defaults(1, 1, 1);
+    bool is_taken = _i / 2 != 0;
+    struct sim_lock *lock;
+    struct sim *sim;
+
+    config.native = sim_server_kind(_i % 2 != 0 ? 3 : 0);
+    sim = scenario_with(&config);
+    lock = acquire_with_min_hold(sim, 1000);
+    if (is_taken)
+        sim_set_other_owner(sim, 0, "k", 0);
+    sim_trigger(sim, 0, 0, SIM_ANY, 1, SIM_CUT_AT_REPLY);
+    ck_assert_int_eq(sim_release(sim, lock), REDLOCK_OK);
+    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_NO_QUORUM);
+    sim_run(sim, 2 * SIM_S);
+    ck_assert_int_eq(lock->lease->nodes[0].vote,
+                     is_taken ? REDLOCK_VOTE_OTHER_OWNER : REDLOCK_VOTE_OURS);
+    scenario_end(sim);
+}
+END_TEST
+
 START_TEST(test_min_hold_applies_to_a_lost_lock)
 {
     struct sim *sim = scenario_new(5, 1, 1);
@@ -323,6 +346,7 @@ int main(void)
     tcase_add_loop_test(tcase, test_release_reports_a_loss_only_if_a_granted_key_is_missing, 0, 2);
     tcase_add_test(tcase, test_release_during_an_acquire_lets_the_next_waiter_proceed);
     tcase_add_loop_test(tcase, test_min_hold_counts_from_the_acquire, 0, 2);
+    tcase_add_loop_test(tcase, test_repeated_release_recognizes_only_its_own_min_hold, 0, 4);
     tcase_add_test(tcase, test_min_hold_applies_to_a_lost_lock);
     tcase_add_loop_test(tcase, test_waiter_acquires_when_the_min_hold_ends, 0, 2);
     tcase_add_test(tcase, test_late_release_and_failed_attempt_ignore_the_min_hold);
