@@ -77,6 +77,23 @@ START_TEST(test_posts_in_any_order_take_one_call_per_futex)
 }
 END_TEST
 
+/* A thread that is about to sleep misses the wake call. Only the new value keeps it awake. */
+START_TEST(test_unpark_changes_the_futex)
+{
+    REQUIRE_LINUX("futexes");
+#if defined(__linux__)
+    struct redlock__parker parker, *chosen = &parker;
+    unsigned before;
+
+    redlock__parker_init(&parker, NULL);
+    before = atomic_load(parker.futex);
+    redlock__parker_unpark(&chosen, 1);
+    ck_assert_uint_ne(atomic_load(parker.futex), before);
+    redlock__parker_destroy(&parker);
+#endif
+}
+END_TEST
+
 struct crowd {
     redlock_client *client;
     struct lock_request request;
@@ -141,6 +158,7 @@ int main(void)
 
     tcase_add_test(tcase, test_each_request_is_one_send_per_node);
     tcase_add_test(tcase, test_posts_in_any_order_take_one_call_per_futex);
+    tcase_add_test(tcase, test_unpark_changes_the_futex);
     tcase_add_test(tcase, test_callers_are_woken_only_after_the_mutex_is_released);
     return test_run_suite(suite);
 }

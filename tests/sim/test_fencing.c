@@ -265,6 +265,18 @@ START_TEST(test_lost_request_or_reply_costs_one_vote)
 }
 END_TEST
 
+START_TEST(test_commit_has_a_node_timeout)
+{
+    int64_t start_ns;
+
+    create_nodes(3);
+    start_ns = sim->now_ns;
+    sim_trigger(sim, CLIENT, SIM_ALL, SIM_COMMIT, 1, SIM_DELAY_REPLY);
+    ck_assert_int_eq(sim_wait(sim, start_acquire(CLIENT)), REDLOCK_NO_QUORUM);
+    ck_assert_int_le(sim->now_ns - start_ns, TTL_MS / 10 * SIM_MS);
+}
+END_TEST
+
 /* Node 1 proposes the token, and node 0 hangs before its commit. Node 2 can stand in, unless its
  * counter had already reached the token. */
 START_TEST(test_later_node_stands_in_for_a_voter_that_hangs_between_the_rounds)
@@ -389,6 +401,7 @@ int main(void)
     tcase_add_test(t, test_huge_counter_neither_stops_nor_raises_the_others);
     tcase_add_test(t, test_error_reply_costs_one_vote);
     tcase_add_loop_test(t, test_lost_request_or_reply_costs_one_vote, 0, 5);
+    tcase_add_test(t, test_commit_has_a_node_timeout);
     tcase_add_loop_test(t, test_later_node_stands_in_for_a_voter_that_hangs_between_the_rounds, 0,
                         2);
     tcase_add_test(t, test_release_that_overtakes_a_grant_leaves_no_key);

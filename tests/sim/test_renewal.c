@@ -279,6 +279,18 @@ START_TEST(test_failed_long_extend_does_not_delay_renewal)
 }
 END_TEST
 
+START_TEST(test_renewal_follows_a_shorter_ttl)
+{
+    struct sim *sim = scenario_new(3, 1, 1);
+    struct sim_lock *lock = scenario_hold_renewed(sim, 0, 30000);
+
+    ck_assert_int_eq(sim_extend_now(sim, lock, 3000), REDLOCK_OK);
+    sim_run(sim, 20 * SIM_S);
+    ck_assert(sim_held(sim, lock));
+    sim_free(sim);
+}
+END_TEST
+
 START_TEST(test_renewal_precedes_the_minimum_validity)
 {
     struct sim *sim = scenario_new(5, 1, 755 + (uint64_t)_i);
@@ -480,6 +492,7 @@ static void add_holds(TCase *t)
     tcase_add_loop_test(t, test_cancelled_shorter_extend_reschedules_renewal, 0, 5);
     tcase_add_loop_test(t, test_failed_extend_does_not_release_a_valid_lease, 0, 10);
     tcase_add_loop_test(t, test_failed_long_extend_does_not_delay_renewal, 0, 10);
+    tcase_add_test(t, test_renewal_follows_a_shorter_ttl);
     tcase_add_loop_test(t, test_renewal_precedes_the_minimum_validity, 0, 10);
 }
 
