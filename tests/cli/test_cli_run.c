@@ -505,6 +505,35 @@ START_TEST(test_release_outlasts_a_brief_outage)
 }
 END_TEST
 
+/* Return the number of requests that can release a lock, on any version of the server. */
+static long count_releases(struct proxy *node)
+{
+    return proxy_count(node, "EVAL") + proxy_count(node, "EVALSHA") + proxy_count(node, "DELEX") +
+           proxy_count(node, "DELIFEQ");
+}
+
+/* The clock stops three seconds after the release began, so a longer wait would never end. */
+START_TEST(test_release_is_given_up_after_three_seconds)
+{
+    struct proxy *node = proxy_new(servers_port(0));
+    long sent;
+
+    unsetenv("REDLOCK_MAX_TTL");
+    driver_set_nodes(ARGS(proxy_uri(node)), 1);
+    driver_start(&driver, releasing_commands[0].args);
+    driver_expect(&driver, "started");
+    virtual_time_stop();
+    servers_command(0, "CONFIG", "SET", "min-replicas-to-write", "1", NULL);
+    sent = count_releases(node);
+    kill(driver.pid, SIGTERM);
+    WAIT_UNTIL(count_releases(node) > sent);
+    virtual_time_step(3000 * MILLISECOND_NS);
+    ck_assert_int_eq(driver_wait(&driver), 128 + SIGTERM);
+    driver_assert_output(&driver, "'k' could not be released");
+    proxy_free(node);
+}
+END_TEST
+
 START_TEST(test_late_release_that_finds_another_owner_warns)
 {
     struct proxy *node = proxy_new(servers_port(0));
@@ -548,12 +577,22 @@ START_TEST(test_release_does_not_wait_for_a_minority)
 }
 END_TEST
 
+/* Set `key` on the first node to the CLI's latest value in that node's slow log. */
+static void restore_own_key(const char *key)
+{
+    const char *logged = strstr(servers_command(0, "SLOWLOG", "GET", "128", NULL), ":redlock");
+    char value[REDLOCK_OWNER_LEN];
+
+    ck_assert_ptr_nonnull(logged);
+    snprintf(value, sizeof value, "%.40s", logged - 32);
+    servers_command(0, "SET", key, value, "EX", "600", NULL);
+}
+
 /* The key comes back after its release, as from a promoted replica that had only the SET. The loop
  * covers a lock, and a permit beside one that has a real owner. */
 START_TEST(test_own_key_that_comes_back_is_an_outage)
 {
-    const char *key = _i == 0 ? "k" : "k:{permit}:1", *logged;
-    char value[REDLOCK_OWNER_LEN];
+    const char *key = _i == 0 ? "k" : "k:{permit}:1";
 
     unsetenv("REDLOCK_MAX_TTL");
     driver_set_nodes(servers_uris(), 1);
@@ -564,12 +603,25 @@ START_TEST(test_own_key_that_comes_back_is_an_outage)
     driver_start(&driver, ARGS("run", "-n", "-E", "0", "--ttl", VIRTUAL_TTL, "--replicas", "1",
                                _i == 0 ? "-x" : "--limit=2", "k", "true"));
     WAIT_UNTIL(servers_count(0, "wait") > 0 && servers_with_key(key) == 0);
-    logged = strstr(servers_command(0, "SLOWLOG", "GET", "128", NULL), ":redlock");
-    ck_assert_ptr_nonnull(logged);
-    snprintf(value, sizeof value, "%.40s", logged - 32);
-    servers_command(0, "SET", key, value, "EX", "600", NULL);
+    restore_own_key(key);
     ck_assert_int_eq(skip_to_exit(), 69);
     driver_assert_output(&driver, "left from an earlier attempt of this process");
+}
+END_TEST
+
+START_TEST(test_own_key_on_a_minority_does_not_hide_the_owner)
+{
+    unsetenv("REDLOCK_MAX_TTL");
+    for (int i = 1; i < N; i++)
+        servers_command(i, "SET", "k", "another owner", "EX", "600", NULL);
+    servers_command(0, "CONFIG", "SET", "slowlog-log-slower-than", "0", NULL);
+    servers_reset_counts();
+    virtual_time_stop();
+    START(&driver, "run", "-w", "1s", "--ttl", VIRTUAL_TTL, "k", "true");
+    WAIT_UNTIL(servers_count(0, "set") > 0 && servers_with_key("k") == N - 1);
+    restore_own_key("k");
+    ck_assert_int_eq(skip_to_exit(), BUSY);
+    driver_assert_output(&driver, "on 2 of 3 nodes");
 }
 END_TEST
 
@@ -820,10 +872,12 @@ static Suite *run_suite(void)
     tcase_add_test(tests, test_lock_is_held_until_the_command_exits);
     tcase_add_test(tests, test_failed_release_is_reported);
     tcase_add_loop_test(tests, test_release_outlasts_a_brief_outage, 0, 3);
+    tcase_add_test(tests, test_release_is_given_up_after_three_seconds);
     tcase_add_test(tests, test_late_release_that_finds_another_owner_warns);
     tcase_add_test(tests, test_node_that_never_had_the_key_suggests_no_overlap);
     tcase_add_test(tests, test_release_does_not_wait_for_a_minority);
     tcase_add_loop_test(tests, test_own_key_that_comes_back_is_an_outage, 0, 2);
+    tcase_add_test(tests, test_own_key_on_a_minority_does_not_hide_the_owner);
     tcase_add_loop_test(tests, test_loss_found_at_release_is_73, 0, 2);
     tcase_add_test(tests, test_expiry_found_at_release_is_73);
     tcase_add_test(tests, test_second_run_waits_for_the_first);
