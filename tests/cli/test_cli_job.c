@@ -589,7 +589,7 @@ static const struct {
     void (*cause)(void);
     int64_t first_signal_ns; /* how far the clock must move until the job is signalled */
     int status;
-} lock_endings[] = {{"--max-hold=3m", NULL, 3 * MINUTE_NS / 2, 73},
+} lock_endings[] = {{"--max-hold=3m", NULL, 5 * MINUTE_NS / 2, 73},
                     {"-x", kill_node, 8 * MINUTE_NS, 73},
                     {"--kill-after=0", take_key, 4 * MINUTE_NS, 73},
                     {"--kill-after=1m", take_key, 4 * MINUTE_NS, 73},
@@ -637,7 +637,7 @@ START_TEST(test_refused_signal_is_reported)
     static const char script[] =
         "exec 9<\"$LD_PRELOAD\"; export LD_PRELOAD=/proc/self/fd/9; "
         "exec setpriv --bounding-set -kill --inh-caps -kill \"$REDLOCK\" run --ttl " VIRTUAL_TTL
-        " --max-hold 3m k "
+        " --max-hold 3m --grace 2m k "
         "env -u LD_PRELOAD setpriv --reuid 65534 sh -c 'echo $$ ready; exec sleep 100'";
     char text[64];
     pid_t command;

@@ -793,6 +793,37 @@ START_TEST(test_max_hold_ends_the_command)
 }
 END_TEST
 
+/* The TTL is ten minutes. The times of the signals count from the acquire. */
+static const struct {
+    const char *max_hold, *option;
+    int64_t terminate_ms, kill_ms;
+    const char *message;
+} max_holds[] = {
+    {"125s", "-x", 100000, 124900, "reached --max-hold, less the grace period of 25.0 s"},
+    {"500ms", "-x", 400, 450, "less the grace period of 100 ms"},
+    {"65s", "--grace=50s", 15000, 64900, "less the grace period of 50.0 s"},
+};
+
+START_TEST(test_signals_come_shortly_before_the_max_hold)
+{
+    int64_t start_ns = clock_now_ns() + MINUTE_NS;
+    int64_t terminate_ns = start_ns + max_holds[_i].terminate_ms * MILLISECOND_NS;
+    int64_t kill_ns = start_ns + max_holds[_i].kill_ms * MILLISECOND_NS;
+
+    unsetenv("REDLOCK_MAX_TTL");
+    virtual_time_stop_at(start_ns);
+    START(&driver, "run", "--ttl", VIRTUAL_TTL, "--max-hold", max_holds[_i].max_hold,
+          max_holds[_i].option, "k", "-c", "trap '' TERM; echo started; exec sleep 600");
+    driver_expect(&driver, "started");
+    WAIT_UNTIL(virtual_time_watchdog_is_at(terminate_ns));
+    virtual_time_stop_at(terminate_ns);
+    driver_expect(&driver, max_holds[_i].message);
+    WAIT_UNTIL(virtual_time_watchdog_is_at(kill_ns));
+    virtual_time_stop_at(kill_ns);
+    ck_assert_int_eq(skip_to_exit(), 73);
+}
+END_TEST
+
 START_TEST(test_events_are_printed_in_order)
 {
     static const char *const events[] = {"acquired", "started", "exited", "released"};
@@ -887,6 +918,7 @@ static Suite *run_suite(void)
     tcase_add_loop_test(tests, test_minimum_hold_lets_a_nonblocking_run_outlast_a_failover, 0, 4);
     tcase_add_test(tests, test_orphan_is_reaped_while_the_command_runs);
     tcase_add_test(tests, test_max_hold_ends_the_command);
+    tcase_add_loop_test(tests, test_signals_come_shortly_before_the_max_hold, 0, 3);
     tcase_add_test(tests, test_events_are_printed_in_order);
     tcase_add_test(tests, test_verbose_prints_each_vote);
     tcase_add_test(tests, test_flock_options);

@@ -438,6 +438,13 @@ static int64_t default_ttl_ms(const struct cli_args *args)
     return args->max_ttl_ms > 0 && args->max_ttl_ms < ttl_ms ? args->max_ttl_ms : ttl_ms;
 }
 
+int64_t args_first_deadline_ms(const struct cli_args *args)
+{
+    if (args->max_hold_ms > 0 && args->max_hold_ms < args->ttl_ms)
+        return args->max_hold_ms;
+    return args->ttl_ms;
+}
+
 /* Set the defaults that depend on the command or on other options. */
 static void set_defaults(struct cli_args *args)
 {
@@ -447,7 +454,7 @@ static void set_defaults(struct cli_args *args)
         args->wait_ms =
             args->command & (COMMAND_RUN | COMMAND_WAIT_READY) ? REDLOCK_WAIT_FOREVER : 0;
     if (args->grace_ms == UNSET)
-        args->grace_ms = args->ttl_ms / 5;
+        args->grace_ms = args_first_deadline_ms(args) / 5;
 }
 
 /* Return the longest time for which the lock can be valid. */

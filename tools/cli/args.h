@@ -60,4 +60,7 @@ struct cli_args {
 int args_parse(int argc, char **argv, struct cli_args *args);
 void args_clear(struct cli_args *args);
 
+/* Return the TTL or the maximum hold, whichever is less. */
+int64_t args_first_deadline_ms(const struct cli_args *args);
+
 #endif

@@ -55,10 +55,11 @@ static const char run_page[] =
     "\n"
     "Terminating CMD:\n"
     "      --grace DUR          send SIGTERM this long before the lock expires\n"
-    "                           (default: TTL / 5)\n"
+    "                           (default: TTL / 5, or --max-hold / 5 if less)\n"
     "      --kill-after DUR     if the key is lost, send SIGTERM and delay SIGKILL;\n"
     "                           CMD may then overlap the next owner (default: 0)\n"
-    "      --max-hold DUR       terminate CMD to limit how long the lock is held\n"
+    "      --max-hold DUR       terminate CMD to limit how long the lock is held;\n"
+    "                           SIGTERM comes one grace period before the limit\n"
     "      --service            pass signals only to CMD; however it exits, terminate\n"
     "                           all that it leaves, so that a standby can take over\n";
 

@@ -32,7 +32,7 @@
 static int start_watchdog(struct supervisor *supervisor, const struct cli_args *args,
                           struct signals *signals, struct self_pipe *events)
 {
-    int64_t margin_ns = clock_ms_to_ns(kill_timer_margin_ms(args->ttl_ms));
+    int64_t margin_ns = clock_ms_to_ns(kill_timer_margin_ms(args_first_deadline_ms(args)));
     int64_t grace_ns = clock_ms_to_ns(args->grace_ms);
     struct watchdog_config config = {
         .args = args, .grace_ns = grace_ns, .margin_ns = margin_ns, .signals = signals};

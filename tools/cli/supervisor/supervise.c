@@ -204,7 +204,7 @@ static void report_termination(struct supervisor *supervisor, const char *action
                                int64_t deadline_ns)
 {
     const struct cli_args *args = supervisor->args;
-    char key[FORMAT_QUOTED_LEN], reason[SUPERVISE_REASON_LEN];
+    char key[FORMAT_QUOTED_LEN], reason[SUPERVISE_REASON_LEN], grace[DURATION_TEXT_LEN];
     redlock_error loss;
     size_t i = find_earliest_lock(supervisor);
 
@@ -215,7 +215,8 @@ static void report_termination(struct supervisor *supervisor, const char *action
     else if (redlock_loss(supervisor->locks[i], &loss) != REDLOCK_OK)
         print_message(args, "%s the command: %s", action, loss.message);
     else if (deadline_ns == supervisor->hold_until_ns)
-        print_message(args, "%s the command: %s reached --max-hold", action, key);
+        print_message(args, "%s the command: %s reached --max-hold, less the grace period of %s",
+                      action, key, duration_text(args->grace_ms, grace));
     else
         print_message(args, "%s the command: the lock %s was not renewed in time%s%s%s", action,
                       key, reason[0] ? " (" : "", reason, reason[0] ? ")" : "");
