@@ -8,9 +8,8 @@ Libs: -lredlock
 ")
 file(GENERATE OUTPUT redlock INPUT ${PROJECT_SOURCE_DIR}/tests/cli/shim/redlock.in)
 
-set(library_dir $<TARGET_FILE_DIR:redlock>)
 foreach(name cpp fencing integration leader python rwlock seat_hold shard_service tutorial)
     add_test(NAME examples.${name} COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/check_${name}.py)
     set_tests_properties(examples.${name} PROPERTIES LABELS examples TIMEOUT 300 SKIP_RETURN_CODE 77
-        ENVIRONMENT "CPATH=${PROJECT_SOURCE_DIR}/include;LIBRARY_PATH=${library_dir};LD_LIBRARY_PATH=${library_dir}")
+        ENVIRONMENT "REDLOCK_LIBRARY_DIR=$<TARGET_FILE_DIR:redlock>")
 endforeach()

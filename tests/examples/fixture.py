@@ -19,10 +19,12 @@ GUIDES = "".join((DOCS / name).read_text() for name in ["tutorial.md", "integrat
 NAMED_BLOCK = re.compile(r"^```\w+\n((?:/\*|#) (\w+\.\w+)(?: \*/)?\n.*?)^```", re.M | re.S)
 WARNINGS = "-Wall -Wextra -Wpedantic -Wshadow -Wconversion -Werror"
 TIMEOUT_S = 60
+LIBRARY_DIR = os.environ["REDLOCK_LIBRARY_DIR"]
 
 # The working directory of CTest has redlock.pc and a redlock command with long timeouts.
-for variable in "PATH", "PKG_CONFIG_PATH":
-    os.environ[variable] = f"{os.getcwd()}:{os.environ.get(variable, '')}"
+for variable, folder in [("PATH", os.getcwd()), ("PKG_CONFIG_PATH", os.getcwd()), ("CPATH", DOCS.parent / "include"),
+                         ("LIBRARY_PATH", LIBRARY_DIR), ("LD_LIBRARY_PATH", LIBRARY_DIR)]:
+    os.environ[variable] = f"{folder}:{os.environ.get(variable, '')}".rstrip(":")
 for variable in "REDLOCK_PASSWORD", "REDLOCK_MAX_TTL":
     os.environ.pop(variable, None)
 

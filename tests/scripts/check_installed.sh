@@ -43,6 +43,7 @@ libdir=$(dirname "$(find "$prefix" -name 'libredlock.a')")
 generator=$(sed -n 's/^CMAKE_GENERATOR:INTERNAL=//p' "$build/CMakeCache.txt")
 version=$(sed -nE 's/^project\(redlock VERSION ([0-9.]+).*/\1/p' "$root/CMakeLists.txt")
 export PKG_CONFIG_PATH="$libdir/pkgconfig${PKG_CONFIG_PATH:+:$PKG_CONFIG_PATH}"
+library_path=$libdir${LD_LIBRARY_PATH:+:$LD_LIBRARY_PATH}
 diff -r "$root/include" "$prefix/include" || fail "the installed headers differ from those in include/"
 [ "$(pkg-config --modversion redlock)" = "$version" ] || fail "redlock.pc does not have version $version"
 
@@ -55,7 +56,7 @@ expect_version() { # expect_version COMMAND...: must print the project's version
 {
     begin_step "shared library by pkg-config"
     $cc -std=c11 $strict "$root/tests/scripts/consumer/main.c" -o "$work/shared" $(pkg-config --cflags --libs redlock)
-    expect_version env LD_LIBRARY_PATH="$libdir" "$work/shared"
+    expect_version env LD_LIBRARY_PATH="$library_path" "$work/shared"
     readelf -d "$work/shared" | grep -q 'NEEDED.*\[libredlock\.so\.1\]' || fail "the program does not link to libredlock.so.1"
 
     begin_step "static library by pkg-config --static"
@@ -63,12 +64,12 @@ expect_version() { # expect_version COMMAND...: must print the project's version
     cp -r "$prefix" "$work/static/prefix" # moved, and without the shared library
     rm "$work/static/prefix/${libdir#"$prefix"/}"/libredlock.so*
     $cc -std=c11 $strict "$root/tests/scripts/consumer/main.c" -o "$work/static/main" \
-        $(PKG_CONFIG_PATH="$work/static/prefix/${libdir#"$prefix"/}/pkgconfig" pkg-config --static --cflags --libs redlock)
+        $(PKG_CONFIG_PATH="$work/static/prefix/${libdir#"$prefix"/}/pkgconfig:$PKG_CONFIG_PATH" pkg-config --static --cflags --libs redlock)
     expect_version "$work/static/main"
 
     begin_step "the library stays loaded, for the sake of its name lookups"
     $cc -shared -fPIC "$root/tests/scripts/consumer/main.c" -o "$work/static/plugin.so" \
-        $(PKG_CONFIG_PATH="$work/static/prefix/${libdir#"$prefix"/}/pkgconfig" pkg-config --static --cflags --libs redlock)
+        $(PKG_CONFIG_PATH="$work/static/prefix/${libdir#"$prefix"/}/pkgconfig:$PKG_CONFIG_PATH" pkg-config --static --cflags --libs redlock)
     for file in "$libdir/libredlock.so" "$work/static/plugin.so"; do
         readelf -d "$file" | grep -q NODELETE || fail "dlclose() can unload $file"
     done
@@ -99,7 +100,7 @@ expect_version() { # expect_version COMMAND...: must print the project's version
     begin_step "header as C++17"
     printf '#include <redlock.hpp>\n#include <redlock_admin.h>\nint main() { return redlock_version() == nullptr; }\n' >"$work/main.cpp"
     $cxx -std=c++17 $strict "$work/main.cpp" -o "$work/cpp" $(pkg-config --cflags --libs redlock)
-    LD_LIBRARY_PATH="$libdir" "$work/cpp" || fail "the C++ program did not run"
+    LD_LIBRARY_PATH="$library_path" "$work/cpp" || fail "the C++ program did not run"
 
     begin_step "header before C++17"
     printf '#include <redlock.hpp>\nint main() { redlock::client client("a"); }\n' >"$work/old.cpp"

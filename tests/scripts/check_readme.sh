@@ -27,7 +27,7 @@ clean_up() {
 }
 export XDG_RUNTIME_DIR=$work # holds the state of tools/scripts/dev-nodes.sh
 trap clean_up EXIT
-unset REDLOCK_MAX_TTL REDLOCK_NODES REDLOCK_PASSWORD LD_LIBRARY_PATH
+unset REDLOCK_MAX_TTL REDLOCK_NODES REDLOCK_PASSWORD
 
 fail() {
     echo "check_readme: $*" >&2
@@ -57,8 +57,8 @@ run_block() {
 # These functions stand in for the commands that would change the system.
 prefix=$work/usr/local
 sudo() { DESTDIR=$work "$@"; }
-ldconfig() { export LD_LIBRARY_PATH=$prefix/lib:$prefix/lib64; }
-export PATH=$prefix/bin:$PATH PKG_CONFIG_PATH=$prefix/lib/pkgconfig:$prefix/lib64/pkgconfig
+ldconfig() { export LD_LIBRARY_PATH=$prefix/lib:$prefix/lib64${LD_LIBRARY_PATH:+:$LD_LIBRARY_PATH}; }
+export PATH=$prefix/bin:$PATH PKG_CONFIG_PATH=$prefix/lib/pkgconfig:$prefix/lib64/pkgconfig${PKG_CONFIG_PATH:+:$PKG_CONFIG_PATH}
 
 # These allow for an overloaded machine, on which doctor would rightly report slow nodes.
 redlock() { command redlock --node-timeout 1m --connect-timeout 1m "$@"; }

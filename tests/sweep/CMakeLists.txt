@@ -1,7 +1,9 @@
 # The linker can redirect the allocations of hiredis only if hiredis is linked statically.
-find_library(hiredis_archive libhiredis.a)
-if(NOT hiredis_archive)
-    message(STATUS "libhiredis.a was not found, so the failure sweep omits allocations inside hiredis.")
+# The archive must be beside the selected library, because any other may be of another version.
+string(REGEX MATCH "[^;]*/libhiredis[.]" hiredis_stem "${hiredis_LINK_LIBRARIES}")
+set(hiredis_archive "${hiredis_stem}a")
+if(NOT hiredis_stem OR NOT EXISTS "${hiredis_archive}")
+    message(STATUS "The selected hiredis has no libhiredis.a, so the failure sweep omits allocations inside hiredis.")
     set(hiredis_archive "")
 endif()
 redlock_tests(sweep TIMEOUT 3600 LIBRARIES ${hiredis_archive} test_redis ${tls_libraries})
