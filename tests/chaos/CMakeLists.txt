@@ -14,7 +14,7 @@ if(NOT REDLOCK_SANITIZE)
         $<TARGET_FILE:redlock_chaos> ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}/chaos-failures)
     add_test(NAME chaos.grade COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_grade.py
         $<TARGET_FILE:redlock_chaos>)
-    set_tests_properties(chaos.clients chaos.grade PROPERTIES LABELS chaos TIMEOUT 600 SKIP_RETURN_CODE 77)
+    set_tests_properties(chaos.clients chaos.grade PROPERTIES LABELS chaos TIMEOUT 900 SKIP_RETURN_CODE 77)
 endif()
 if(REDLOCK_BUILD_CLI AND NOT REDLOCK_SANITIZE)
     add_test(NAME chaos.shared_keys COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_shared_keys.py

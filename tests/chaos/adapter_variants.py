@@ -14,7 +14,7 @@ from pathlib import Path
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tools/chaos/adapters"))
-from textbook import DELETE, NODE_TIMEOUT_S, Adapter, Lock, Node, Redlock, now_ms, serve
+from textbook import DELETE, IF_OWNER, NODE_TIMEOUT_S, Adapter, Lock, Node, Redlock, now_ms, serve
 
 # ---- Clients that break one rule ----
 
@@ -203,6 +203,14 @@ class LateExtend(Redlock):
         return self.count_votes(self.extend_key, lock, ttl_ms) >= self.quorum
 
 
+class ExtendWithinOldValidity(LateExtend):
+    """Compares the clock with the old deadline, although the extend may have shortened the lock."""
+
+    def extend(self, lock, ttl_ms):
+        old_deadline_ms = lock.deadline_ms
+        return super().extend(lock, ttl_ms) and now_ms() < old_deadline_ms
+
+
 class NoClock(Redlock):
     def run_round(self, action, lock, ttl_ms):
         return self.count_votes(action, lock, ttl_ms) >= self.quorum
@@ -329,6 +337,32 @@ class WatchMulti(Redlock):
 
     def delete_key(self, node, lock):
         return self.change_if_owner(node, lock, "DEL", lock.key)
+
+
+class NeverShortens(Redlock):
+    new_ttl = "math.max(redis.call('PTTL', KEYS[1]), ARGV[2])"
+
+    def extend_key(self, node, lock, ttl_ms):
+        script = f"{IF_OWNER}return redis.call('PEXPIRE', KEYS[1], {self.new_ttl})"
+        return node.call("EVAL", script, 1, lock.key, lock.value, ttl_ms) == 1
+
+    def get_new_deadline(self, lock, ttl_ms):
+        return max(lock.deadline_ms, self.get_deadline(now_ms(), ttl_ms))
+
+    def extend(self, lock, ttl_ms):
+        lock.deadline_ms = self.get_new_deadline(lock, ttl_ms)
+        return self.count_votes(self.extend_key, lock, ttl_ms) >= self.quorum and now_ms() < lock.deadline_ms
+
+
+class AddsToTtl(NeverShortens):
+    new_ttl = "redis.call('PTTL', KEYS[1]) + ARGV[2]"
+
+    def get_new_deadline(self, lock, ttl_ms):
+        return self.get_deadline(lock.deadline_ms, ttl_ms)
+
+
+class LateExtendThatNeverShortens(LateExtend, NeverShortens):
+    """A broken variant, whose late success is wrong only if the old TTL has passed too."""
 
 
 class Patient(Redlock):

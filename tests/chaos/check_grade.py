@@ -73,6 +73,8 @@ MORE_BUGS = [
     ("seeded-values", ["unique-value"], "start a new client"),
     ("partial-release", ["release-deletes", "release-after-lost-reply"], "PTTL job-"),
     ("extend-unit", ["extend-ttl"], "600000000"),
+    ("extend-within-old-validity", ["late-extend"], "extend for 1s"),
+    ("late-extend-that-never-shortens", ["late-extend"], "extend for 2s"),
     ("get-then-expire", ["atomic-extend"], "PEXPIRE job-"),
     ("ignored-renewals", ["renewal-checks-owner", "renewal-quorum"], "check"),
     ("late-loss", ["renewal-deadline"], "check"),
@@ -153,6 +155,8 @@ def list_cases(tier):
     yield grade, "watch-multi", ["atomic-release", "atomic-extend"]
     yield grade, "unusual-keys", ["key-ttl", "release-deletes", "late-acquire", "validity-precision"]
     yield grade, "no-validity", ["late-acquire", "validity-drift"]
+    for client in "never-shortens", "adds-to-ttl":
+        yield grade, client, [name for name in REQUIRED if "extend" in name]
     for client, rules, evidence in BUGS:
         yield grade, client, {*REQUIRED, *rules} if tier == "full" else rules, rules, evidence
     for client, rules, evidence in MORE_BUGS:

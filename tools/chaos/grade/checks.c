@@ -112,6 +112,25 @@ void check_rival(struct trial *trial, uint32_t nodes)
     }
 }
 
+/* Require the key on a majority of the nodes, unless the latest call failed. */
+void check_granted(struct trial *trial, uint32_t nodes)
+{
+    uint32_t present = 0;
+
+    if (!trial->succeeded)
+        return;
+    FOR_EACH_NODE(node, nodes)
+    {
+        int64_t pttl = read_pttl(trial, node);
+
+        record_pttl(trial, node, pttl);
+        if (pttl != PTTL_NO_KEY)
+            present |= NODE(node);
+    }
+    if (!is_quorum(trial, present))
+        trial_fail(trial, OBSERVED_TIMEOUT, nodes, "the keys had expired");
+}
+
 void check_released(struct trial *trial, uint32_t nodes)
 {
     int64_t remaining_ms = trial_get_ms(trial->step, "within", PATIENCE_MS), pttl;

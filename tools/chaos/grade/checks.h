@@ -11,6 +11,7 @@ void place_rival(struct trial *trial, uint32_t nodes);
 void remove_keys(struct trial *trial, uint32_t nodes);
 
 void check_rival(struct trial *trial, uint32_t nodes);
+void check_granted(struct trial *trial, uint32_t nodes);
 void check_released(struct trial *trial, uint32_t nodes);
 void check_expires(struct trial *trial, uint32_t nodes);
 void check_ttl(struct trial *trial, uint32_t nodes);

@@ -198,12 +198,12 @@ static void call_client(struct trial *trial, uint32_t nodes)
         trial->stalled = true;
     record_call(trial, &call, text, sizeof text);
 
-    bool succeeded = strcmp(call.result.rc, "ok") == 0;
+    trial->succeeded = strcmp(call.result.rc, "ok") == 0;
     trial_end_if_broken(trial);
     if (strcmp(call.name, "release") == 0 || strcmp(expected, "any") == 0)
         return;
-    if (succeeded == (strcmp(expected, "fail") == 0))
-        trial_fail(trial, succeeded ? OBSERVED_EVENT : OBSERVED_TIMEOUT, nodes, text);
+    if (trial->succeeded == (strcmp(expected, "fail") == 0))
+        trial_fail(trial, trial->succeeded ? OBSERVED_EVENT : OBSERVED_TIMEOUT, nodes, text);
 }
 
 /* ---- Faults ---- */
@@ -343,6 +343,7 @@ static step_fn *find_step(const char *name)
         {"clock-jump", jump_clock},
         {"restart-client", restart_client},
         {"check-rival", check_rival},
+        {"check-granted", check_granted},
         {"check-released", check_released},
         {"check-expires", check_expires},
         {"check-ttl", check_ttl},

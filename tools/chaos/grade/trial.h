@@ -56,6 +56,7 @@ struct trial {
     /* The latest call. */
     struct client_lock *lock;
     int64_t calls, ttl_ms, begin_ns, end_ns;
+    bool succeeded;
     long position;    /* A step with "between" acts before this command of its call. */
     bool intercepted; /* The call had a command at that position. */
 };
