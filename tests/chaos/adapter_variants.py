@@ -469,6 +469,37 @@ class IgnoredRenewals(SelfRenewing):
         return ["ok", 1000]
 
 
+class NeverRenews(SelfRenewing):
+    """A broken variant, which truthfully reports the loss of every lock after one TTL."""
+
+    def renew(self, lock, ttl_ms, released):
+        pass
+
+
+class RenewsOnce(SelfRenewing):
+    """A broken variant, whose timer does not repeat."""
+
+    def renew(self, lock, ttl_ms, released):
+        if not released.wait(ttl_ms / 2000) and not self.renewer.extend(lock, ttl_ms):
+            lock.deadline_ms = 0
+
+
+class RenewsOnlyKeys(SelfRenewing):
+    """A broken variant, which keeps the deadline of the acquire."""
+
+    def renew(self, lock, ttl_ms, released):
+        super().renew(Lock(lock.key, lock.value, lock.deadline_ms), ttl_ms, released)
+
+
+class RenewsOnlyDeadline(SelfRenewing):
+    """A broken variant, which takes any reply for a renewal."""
+
+    def nodes(self, *uris):
+        reply = super().nodes(*uris)
+        self.renewer.extend_key = lambda node, *_: node.call("PING") == "PONG"
+        return reply
+
+
 class CrashInCheck(SelfRenewing):
     def check(self, lock_id):
         sys.exit("the adapter crashes")

@@ -34,6 +34,7 @@ LACKS = {
     "one-node": {"renewal", "quorum"},
     **dict.fromkeys(["no-validity", "clockless"], {"renewal", "validity"}),
     **dict.fromkeys(["self-renewing", "ignored-renewals", "late-loss", "reviving-renewal"], {"extend"}),
+    **dict.fromkeys(["never-renews", "renews-once", "renews-only-keys", "renews-only-deadline"], {"extend"}),
 }
 
 # A variant of the textbook client, the rules that it fails, and a command in the first one's evidence.
@@ -77,6 +78,10 @@ MORE_BUGS = [
     ("late-extend-that-never-shortens", ["late-extend"], "extend for 2s"),
     ("get-then-expire", ["atomic-extend"], "PEXPIRE job-"),
     ("ignored-renewals", ["renewal-checks-owner", "renewal-quorum"], "check"),
+    ("never-renews", ["renewal-quorum"], "PTTL job-"),
+    ("renews-once", ["renewal-quorum"], "PTTL job-"),
+    ("renews-only-keys", ["renewal-quorum"], "check"),
+    ("renews-only-deadline", ["renewal-quorum"], "PTTL job-"),
     ("late-loss", ["renewal-deadline"], "check"),
     ("cached-script", ["script-flush"], "EVALSHA"),
     ("no-reconnect", ["reconnect"], "resets the connections"),
@@ -155,6 +160,7 @@ def list_cases(tier):
     yield grade, "watch-multi", ["atomic-release", "atomic-extend"]
     yield grade, "unusual-keys", ["key-ttl", "release-deletes", "late-acquire", "validity-precision"]
     yield grade, "no-validity", ["late-acquire", "validity-drift"]
+    yield grade, "self-renewing", ["renewal-quorum"]
     for client in "never-shortens", "adds-to-ttl":
         yield grade, client, [name for name in REQUIRED if "extend" in name]
     for client, rules, evidence in BUGS:

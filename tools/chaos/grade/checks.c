@@ -286,6 +286,22 @@ void check_fresh(struct trial *trial, uint32_t nodes)
         trial->imprecise = true;
 }
 
+/* Require the keys and the client's claim to last for two TTLs, which one renewal cannot do. */
+void check_renewed(struct trial *trial, uint32_t nodes)
+{
+    int64_t end_ms = clock_now_ms() + 2 * trial->ttl_ms, remaining_ms = INT64_MAX;
+    bool held;
+
+    while (clock_now_ms() < end_ms && trial_keep_waiting(trial, &remaining_ms))
+        continue;
+    held = trial->client->ops->get_status(trial->lock).held;
+    trial_end_if_broken(trial);
+    transcript_add(trial->transcript, 0, "check", held ? "held" : "lost");
+    check_granted(trial, nodes);
+    if (!held)
+        trial_fail(trial, OBSERVED_TIMEOUT, nodes, "it reported the lock as lost");
+}
+
 void check_lost(struct trial *trial, uint32_t nodes)
 {
     /* The keys expire in real time, however slowly the harness runs. */

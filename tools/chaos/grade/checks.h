@@ -20,6 +20,7 @@ void check_new_value(struct trial *trial, uint32_t nodes);
 /* These need a lock. */
 void check_lock_validity(struct trial *trial, uint32_t nodes);
 void check_fresh(struct trial *trial, uint32_t nodes);
+void check_renewed(struct trial *trial, uint32_t nodes);
 void check_lost(struct trial *trial, uint32_t nodes);
 void check_fence(struct trial *trial, uint32_t nodes);
 

@@ -350,6 +350,7 @@ static step_fn *find_step(const char *name)
         {"check-new-value", check_new_value},
         {"check-validity", check_lock_validity},
         {"check-fresh", check_fresh},
+        {"check-renewed", check_renewed},
         {"check-lost", check_lost},
         {"check-fence", check_fence},
     };
