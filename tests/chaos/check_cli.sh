@@ -398,6 +398,35 @@ passes strict --node "redis://127.0.0.1:$port/2" --mode strict --ttl 5s --max-tt
 [ "$(redis DEL libredlock:marker)" = 1 ]
 await only_user_key_remains
 
+begin_step "--node gives the probes time to reach a distant server, and still sees its outage"
+python3 - "$port" >relay-port 2>relay.log <<'PYTHON' &
+import asyncio, sys
+async def forward(reader, writer, delay_s):
+    while data := await reader.read(65536):
+        await asyncio.sleep(delay_s)
+        writer.write(data)
+    writer.close()
+async def relay(reader, writer):
+    replies, requests = await asyncio.open_connection("127.0.0.1", sys.argv[1])
+    await asyncio.gather(forward(reader, requests, 0), forward(replies, writer, 0.1))
+async def main():
+    server = await asyncio.start_server(relay, "127.0.0.1", 0)
+    print(server.sockets[0].getsockname()[1], flush=True)
+    await server.serve_forever()
+asyncio.run(main())
+PYTHON
+await test -s relay-port
+write_workload distant '{"do": "refuse", "nodes": "all", "for": "1s", "expect": {"available": false}}'
+passes distant --node "redis://127.0.0.1:$(cat relay-port)/2" --node-timeout 10s distant.json
+# A probe's record has the time for which it was scheduled, whatever the load.
+python3 - distant/01-distant.jsonl <<'PYTHON'
+import json, sys
+probes = [record for record in map(json.loads, open(sys.argv[1]))
+          if record["type"] == "probe" and record["worker"] == "probe#1"]
+assert probes[1]["t"] - probes[0]["t"] >= 290e6, probes
+assert any(probe["result"] == "failed" for probe in probes), probes
+PYTHON
+
 begin_step "--node explains unsuitable nodes before the run"
 redis ACL SETUSER tester -set >/dev/null
 exits 69 harness run --node "redis://tester:secret@127.0.0.1:$port/2" --out unused short.json

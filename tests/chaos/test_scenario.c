@@ -181,7 +181,28 @@ START_TEST(probe_interval_allows_for_the_delays)
 {
     struct scenario *scenario = parse(delayed_files[_i].text, NULL);
 
-    ck_assert_int_eq(scenario->probe_interval_ms, delayed_files[_i].interval_ms);
+    ck_assert_int_eq(scenario_choose_probe_interval_ms(scenario, 0), delayed_files[_i].interval_ms);
+    scenario_free(scenario);
+}
+END_TEST
+
+static const struct {
+    const char *text;
+    int round_trip_ms, interval_ms;
+} distant_files[] = {
+    {STEPS("{}"), 10, 100},
+    {STEPS("{}"), 80, 240},
+    {STEPS(DELAY("'60ms'")), 80, 600},
+    {STEPS(DELAY("'60ms'")), 450, 1500},
+    {"{'workload': {'probe_interval': '20ms'}, 'steps': [{}]}", 80, 20},
+};
+
+START_TEST(probe_interval_allows_for_the_round_trip_of_the_servers)
+{
+    struct scenario *scenario = parse(distant_files[_i].text, NULL);
+
+    ck_assert_int_eq(scenario_choose_probe_interval_ms(scenario, distant_files[_i].round_trip_ms),
+                     distant_files[_i].interval_ms);
     scenario_free(scenario);
 }
 END_TEST
@@ -299,6 +320,8 @@ int main(void)
     tcase_add_test(tcase, selectors_follow_the_node_count);
     tcase_add_test(tcase, overrides_reach_the_steps);
     tcase_add_loop_test(tcase, probe_interval_allows_for_the_delays, 0, LENGTH(delayed_files));
+    tcase_add_loop_test(tcase, probe_interval_allows_for_the_round_trip_of_the_servers, 0,
+                        LENGTH(distant_files));
     tcase_add_loop_test(tcase, override_is_noted_only_if_it_changes_a_setting, 0, LENGTH(changes));
     tcase_add_test(tcase, for_each_repeats_its_steps);
     tcase_add_loop_test(tcase, incompatible_override_skips_the_scenario, 0, LENGTH(skipped_files));

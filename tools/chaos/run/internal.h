@@ -45,6 +45,7 @@ struct run {
     struct workers *workers;
     struct observer *observer;
     struct nemesis *nemesis;
+    int64_t probe_interval_ms;
     char key_prefix[40]; /* Empty unless the servers are the user's. */
     atomic_bool failed;  /* An error makes the run inconclusive. Any thread may set this. */
     bool step_failed;    /* A step had an unexpected result, so later steps are meaningless. */

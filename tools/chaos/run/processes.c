@@ -114,8 +114,7 @@ static void start_process(struct run *run, const char *name, const char *role, u
     if (strcmp(role, "contender") == 0)
         add_contender_settings(run->scenario, spec);
     if (process->prober)
-        (void)json_object_set_new(spec, "interval_ms",
-                                  json_integer(run->scenario->probe_interval_ms));
+        (void)json_object_set_new(spec, "interval_ms", json_integer(run->probe_interval_ms));
     process->worker = worker_start(run->workers, spec);
     if (process->worker == NULL)
         run_fail(run, "cannot start %s: %s", name, worker_error(run->workers));

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sysexits.h>
 #include <unistd.h>
 
@@ -18,6 +19,7 @@
 
 enum {
     SETUP_TIMEOUT_MS = 10000,
+    ROUND_TRIP_SAMPLES = 3,
     SENTINEL_DOWN_AFTER_MS = 3000
 };
 
@@ -120,6 +122,39 @@ static bool prepare_servers(struct run *run)
         return !scenario->strict || run_skip_quarantine(run->db, scenario->nodes);
     choose_key_prefix(run);
     return run->options->client != NULL || check_external_nodes(run);
+}
+
+/* Return a node's mean round trip, or 0 if it does not reply within the node timeout. */
+static int64_t measure_round_trip_ms(const struct run *run, unsigned node)
+{
+    redisContext *redis = db_connect(run->db, node, (int)run->scenario->node_timeout_ms);
+    int64_t begin_ns = history_now(), round_trip_ms = 0;
+
+    if (redis == NULL)
+        return 0;
+    /* The command has a key, because a proxy may answer a PING itself. */
+    for (int i = 0; i < ROUND_TRIP_SAMPLES; i++)
+        freeReplyObject(redisCommand(redis, "PTTL %s", run->key_prefix));
+    if (redis->err == 0)
+        round_trip_ms = elapsed_ms(begin_ns) / ROUND_TRIP_SAMPLES;
+    redisFree(redis);
+    return round_trip_ms;
+}
+
+/* Allow for the most distant of the user's nodes, because a fault can make the quorum need it. The
+ * harness's own servers are on this machine. */
+static void choose_probe_interval(struct run *run)
+{
+    int64_t longest_ms = 0;
+
+    if (db_kind(run->db) == DB_EXTERNAL) {
+        for (unsigned node = 1; node <= run->scenario->nodes; node++) {
+            int64_t round_trip_ms = measure_round_trip_ms(run, node);
+
+            longest_ms = MAX(longest_ms, round_trip_ms);
+        }
+    }
+    run->probe_interval_ms = scenario_choose_probe_interval_ms(run->scenario, longest_ms);
 }
 
 static json_t *describe_client(char *const *argv)
@@ -245,6 +280,7 @@ int run_scenario(const struct scenario *scenario, const struct run_options *opti
 
     if (!prepare_servers(&run))
         return EX_UNAVAILABLE;
+    choose_probe_interval(&run);
     run.history = history_create(options->history_path);
     if (run.history == NULL) {
         warn("%s", options->history_path);

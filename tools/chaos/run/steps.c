@@ -80,8 +80,7 @@ static bool needs_overtime(struct run *run, const struct step *step, int64_t exp
 {
     uint32_t active = step->expect.active_groups;
     /* A probe counts for a phase only if the next one also starts in it. */
-    int64_t second_probe_ns =
-        run->phase_begin_ns + clock_ms_to_ns(run->scenario->probe_interval_ms);
+    int64_t second_probe_ns = run->phase_begin_ns + clock_ms_to_ns(run->probe_interval_ms);
 
     if (!processes_probed(run, active | step->expect.blocked_groups, second_probe_ns, false))
         return true;
@@ -193,7 +192,7 @@ static void run_step(struct run *run, const struct step *step)
 static void await_probes(struct run *run)
 {
     int64_t timeout_ms = run->scenario->ttl_ms + run->scenario->quarantine_ms +
-                         run->scenario->probe_interval_ms + RECOVERY_SLACK_MS;
+                         run->probe_interval_ms + RECOVERY_SLACK_MS;
 
     while (!processes_probed(run, UINT32_MAX, run->phase_begin_ns, true) &&
            run_keep_waiting(run, run->phase_begin_ns, timeout_ms))

@@ -719,7 +719,7 @@ static void read_steps(struct parser *parser, const struct section *root)
 
 /* Return the longest round trip that the delay steps can give a request of the workload that
  * succeeds. A delay that makes most requests fail is an outage, which needs frequent probes. */
-static int64_t find_longest_round_trip_ms(const struct scenario *scenario)
+static int64_t find_longest_round_trip_ms(const struct scenario *scenario, int64_t base_ms)
 {
     uint32_t workload = (1U << scenario->workload_groups) - 1;
     int64_t limit_ms = MIN(scenario->node_timeout_ms, scenario->ttl_ms);
@@ -736,15 +736,16 @@ static int64_t find_longest_round_trip_ms(const struct scenario *scenario)
         if (step->direction != DIRECTION_REQUESTS)
             reply_ms = MAX(reply_ms, step->by_ms + step->jitter_ms);
     }
-    return MIN(request_ms + reply_ms, limit_ms);
+    return MIN(base_ms + request_ms + reply_ms, limit_ms);
 }
 
-/* Return an interval in which a probe can finish, because a missed probe counts as an outage. */
-static int64_t choose_probe_interval_ms(const struct scenario *scenario)
+int64_t scenario_choose_probe_interval_ms(const struct scenario *scenario, int64_t round_trip_ms)
 {
     int round_trips = ROUND_TRIPS_PER_PROBE + (scenario->fencing ? 1 : 0);
-    int64_t probe_ms = round_trips * find_longest_round_trip_ms(scenario);
+    int64_t probe_ms = round_trips * find_longest_round_trip_ms(scenario, round_trip_ms);
 
+    if (scenario->probe_interval_ms != 0)
+        return scenario->probe_interval_ms;
     return MAX(probe_ms, PROBE_INTERVAL_MS);
 }
 
@@ -780,8 +781,6 @@ static void read_scenario(struct parser *parser, const struct section *root, con
     if (scenario->group_count == 0)
         section_fail(root, "clients", "a scenario without a workload needs at least one client");
     read_steps(parser, root);
-    if (scenario->probe_interval_ms == 0)
-        scenario->probe_interval_ms = choose_probe_interval_ms(scenario);
     section_allow(&expect, "violations allow metrics");
     read_expect(&expect, &scenario->expect);
 }

@@ -114,7 +114,8 @@ struct scenario {
     struct client_info client; /* From the overrides. */
 
     unsigned workers, renewers, probes, keys;
-    int64_t hold_ms, probe_interval_ms;
+    int64_t hold_ms;
+    int64_t probe_interval_ms; /* 0 unless the file sets it. */
 
     struct group groups[SCENARIO_MAX_GROUPS];
     unsigned group_count;
@@ -138,6 +139,10 @@ void scenario_free(struct scenario *scenario);
 unsigned scenario_count_servers(const struct scenario *scenario);
 bool scenario_has_tag(const struct scenario *scenario, const char *tag);
 bool scenario_uses_action(const struct scenario *scenario, enum action action);
+
+/* Return the file's probe interval, or else one in which a probe can finish, because a missed probe
+ * counts as an outage. `round_trip_ms` is that of the servers without any fault. */
+int64_t scenario_choose_probe_interval_ms(const struct scenario *scenario, int64_t round_trip_ms);
 
 /* Estimate the running time for the progress display. */
 int64_t scenario_estimate_ms(const struct scenario *scenario);
