@@ -129,7 +129,7 @@ static void add_stalls(int from, int to, int ms)
 static void finish_excused(bool excused)
 {
     finish_with(excused ? VERDICT_INCONCLUSIVE : VERDICT_FAIL,
-                excused ? "the machine stalled for" : "");
+                excused ? "which can explain this" : "");
     ck_assert(analysis->stalled == excused);
 }
 
@@ -249,6 +249,26 @@ START_TEST(slow_server_excuses_a_failure_unless_a_fault_slowed_it)
 }
 END_TEST
 
+/* The failure is that of a step, of the whole run or of a phase. */
+START_TEST(excuse_names_what_caused_most_of_the_stalls)
+{
+    for (int machine = 0; machine <= 1; machine++) {
+        begin_held();
+        phase("fault", 1000);
+        sample_between(ALL_NODES, 0, 20000, NULL, 0);
+        add_stalls(0, 20000, machine ? 51 : 49);
+        if (_i == 0)
+            fail_step(2000);
+        else
+            record("expect", 0, "'metric':'acquire.ok','op':'ge','value':2,'phase':'%s'",
+                   _i == 1 ? "" : "fault");
+        finish_with(VERDICT_INCONCLUSIVE,
+                    machine ? "the machine stalled for" : "the servers were slow for");
+        assert_contains(analysis->reason, machine ? "less load" : "less busy servers");
+    }
+}
+END_TEST
+
 START_TEST(slow_server_changes_no_pass_and_excuses_no_safety_violation)
 {
     begin_held();
@@ -278,6 +298,8 @@ START_TEST(orphan_is_inconclusive_if_its_own_server_may_have_extended_it_late)
         record("timeout", cases[i].until, "'node':%d,'since_ns':%" PRId64, cases[i].node, AT(30));
         sample(0x1, 3000, "w1-1", cases[i].ttl_ms);
         finish_with(cases[i].excused ? VERDICT_INCONCLUSIVE : VERDICT_FAIL, "orphans");
+        if (cases[i].excused)
+            assert_contains(analysis->reason, "the servers were slow for");
     }
 }
 END_TEST
@@ -712,6 +734,7 @@ int main(void)
     tcase_add_test(tests, excused_violation_does_not_hide_another_of_its_checker);
     tcase_add_loop_test(tests, slow_server_excuses_a_failure_unless_a_fault_slowed_it, 0,
                         sizeof slow_servers / sizeof slow_servers[0]);
+    tcase_add_loop_test(tests, excuse_names_what_caused_most_of_the_stalls, 0, 3);
     tcase_add_test(tests, slow_server_changes_no_pass_and_excuses_no_safety_violation);
     tcase_add_test(tests, orphan_is_inconclusive_if_its_own_server_may_have_extended_it_late);
     tcase_add_test(tests, many_excused_orphans_do_not_hide_another);

@@ -82,7 +82,7 @@ struct violation {
     int64_t records[2]; /* Record numbers, or -1. */
     long leases[2];     /* Indexes into analysis.leases, or -1. */
     const char *text;
-    const char *excuse; /* Describes the stalls that can explain it, or is NULL. */
+    const char *excuse; /* The delay of its server that can explain it, or NULL. */
 };
 
 struct metric {
@@ -145,7 +145,7 @@ struct analysis {
 
     enum verdict verdict;
     const char *reason; /* One line that explains the verdict, or "" for a pass. */
-    bool stalled;       /* The run is inconclusive only because the machine stalled. */
+    bool stalled;       /* The run is inconclusive only because of stalls. */
 };
 
 /* Analyze the history at `path`. The caller frees the result with analysis_free(). Returns NULL and

@@ -21,7 +21,7 @@ struct evidence {
     int64_t t;
     const struct hold *holds[2];
     int64_t record;     /* 0 for none. */
-    const char *excuse; /* Describes the stalls that can explain it, or is NULL. */
+    const char *excuse; /* The delay of its server that can explain it, or NULL. */
 };
 
 /* Record a violation for the running checker. The active faults are appended to the message. */

@@ -39,9 +39,26 @@ static const struct comparison {
     {"lt", "less than ", .below = true},
 };
 
+struct cause {
+    const char *text, *remedy;
+};
+
+static const struct cause slow_machine = {"the machine stalled", "Repeat the run with less load"};
+static const struct cause slow_servers = {"the servers were slow",
+                                          "Repeat the run with closer or less busy servers"};
+
+/* The stalls that can explain a failure. */
+struct excuse {
+    const struct cause *cause; /* NULL if there are none. */
+    const char *duration;
+};
+
+static const struct excuse no_excuse = {0};
+
 struct findings {
-    enum severity severity; /* The highest so far. */
-    const char *reason;     /* The first with that severity. */
+    enum severity severity;    /* The highest so far. */
+    const char *reason;        /* The first with that severity. */
+    const struct cause *cause; /* Of its excuse, or NULL. */
     size_t count;
 };
 
@@ -57,18 +74,18 @@ const char *verdict_name(enum verdict verdict)
     return names[verdict];
 }
 
-/* Add a finding. `excuse` describes the stalls that can explain it, or is NULL. */
 static void add_finding(struct model *model, struct findings *findings, enum severity severity,
-                        const char *excuse, const char *reason)
+                        struct excuse excuse, const char *reason)
 {
-    if (excuse != NULL) {
+    if (excuse.cause != NULL) {
         severity = EXPLAINED_BY_STALLS;
-        reason = model_format(model, "the machine stalled for %s, which can explain this: %s",
-                              excuse, reason);
+        reason = model_format(model, "%s for %s, which can explain this: %s", excuse.cause->text,
+                              excuse.duration, reason);
     }
     if (severity > findings->severity) {
         findings->severity = severity;
         findings->reason = reason;
+        findings->cause = excuse.cause;
         findings->count = 0;
     }
     findings->count += severity == findings->severity;
@@ -198,58 +215,78 @@ static const char *find_prober_without_baseline(const struct model *model)
     return NULL;
 }
 
-/* ---- Excuses: descriptions of the stalls that can explain a failure, or NULL ---- */
+/* ---- Excuses ---- */
+
+/* Return what caused most of `stalled_ns`. The time in which both were slow is part of
+ * `machine_ns`, because a stalled machine also delays the observer's reads of the servers. */
+static const struct cause *find_cause(int64_t machine_ns, int64_t stalled_ns)
+{
+    return machine_ns >= stalled_ns - machine_ns ? &slow_machine : &slow_servers;
+}
+
+static const struct cause *find_cause_in_run(const struct model *model)
+{
+    return find_cause(model_stalled_ns(model, "", model->begin_ns, model->end_ns),
+                      model_stalled_ns(model, any_server, model->begin_ns, model->end_ns));
+}
 
 /* Look for stalls that account for `lost_ns` within one period of `length_ns` between two times. */
-static const char *excuse_delay(struct model *model, int64_t lost_ns, int64_t length_ns,
-                                int64_t from_ns, int64_t to_ns)
+static struct excuse excuse_delay(struct model *model, int64_t lost_ns, int64_t length_ns,
+                                  int64_t from_ns, int64_t to_ns)
 {
-    int64_t stalled_ns = model_most_stalled_ns(model, length_ns, from_ns, to_ns);
+    int64_t stalled_ns = model_most_stalled_ns(model, any_server, length_ns, from_ns, to_ns);
+    int64_t machine_ns = model_most_stalled_ns(model, "", length_ns, from_ns, to_ns);
 
     if (stalled_ns == 0 || stalled_ns * STALL_WEIGHT < lost_ns)
-        return NULL;
-    return model_format(model, "%.0f of %.0f ms", to_ms(stalled_ns), to_ms(length_ns));
+        return no_excuse;
+    return (struct excuse){
+        find_cause(machine_ns, stalled_ns),
+        model_format(model, "%.0f of %.0f ms", to_ms(stalled_ns), to_ms(length_ns))};
 }
 
 /* Do the same in the phases with this name, or in the whole run if it is "". */
-static const char *excuse_delay_in_phase(struct model *model, int64_t lost_ns, int64_t length_ns,
-                                         const char *name)
+static struct excuse excuse_delay_in_phase(struct model *model, int64_t lost_ns, int64_t length_ns,
+                                           const char *name)
 {
-    const char *excuse = NULL;
+    struct excuse excuse = no_excuse;
 
     if (name[0] == '\0')
         return excuse_delay(model, lost_ns, length_ns, model->begin_ns, model->end_ns);
     TABLE_FOREACH (phase, model->phases)
-        if (excuse == NULL && phase->name == name)
+        if (excuse.cause == NULL && phase->name == name)
             excuse = excuse_delay(model, lost_ns, length_ns, phase->begin_ns, phase->end_ns);
     return excuse;
 }
 
 /* Look for stalls that account for shares, from 0 to 1, of a phase or of the whole run: one that
  * was lost to failures, and one that was lost to calls that succeeded slowly. */
-static const char *excuse_share(struct model *model, double failed, double slow, const char *name)
+static struct excuse excuse_share(struct model *model, double failed, double slow, const char *name)
 {
     double needed = failed / STALL_WEIGHT + slow / HOPS_PER_CALL;
-    int64_t stalled_ns = 0, total_ns = 0;
+    int64_t stalled_ns = 0, machine_ns = 0, total_ns = 0;
 
     if (name[0] == '\0') {
         stalled_ns = model_stalled_ns(model, any_server, model->begin_ns, model->end_ns);
+        machine_ns = model_stalled_ns(model, "", model->begin_ns, model->end_ns);
         total_ns = model->end_ns - model->begin_ns;
     }
     TABLE_FOREACH (phase, model->phases) {
         if (name[0] != '\0' && phase->name == name) {
             stalled_ns += model_stalled_ns(model, any_server, phase->begin_ns, phase->end_ns);
+            machine_ns += model_stalled_ns(model, "", phase->begin_ns, phase->end_ns);
             total_ns += phase->end_ns - phase->begin_ns;
         }
     }
     if (stalled_ns == 0 || to_ms(stalled_ns) < needed * to_ms(total_ns))
-        return NULL;
-    return model_format(model, "%.0f%% of the %s", 100 * to_ms(stalled_ns) / to_ms(total_ns),
-                        name[0] == '\0' ? "run" : "phase");
+        return no_excuse;
+    return (struct excuse){find_cause(machine_ns, stalled_ns),
+                           model_format(model, "%.0f%% of the %s",
+                                        100 * to_ms(stalled_ns) / to_ms(total_ns),
+                                        name[0] == '\0' ? "run" : "phase")};
 }
 
-static const char *excuse_expectation(struct analyzer *analyzer,
-                                      const struct expectation *expectation)
+static struct excuse excuse_expectation(struct analyzer *analyzer,
+                                        const struct expectation *expectation)
 {
     struct model *model = &analyzer->model;
     const char *phase = expectation->phase;
@@ -288,14 +325,16 @@ static const char *excuse_expectation(struct analyzer *analyzer,
 
 /* The checkers "recovery" and "errors" wait for a whole phase in vain. The others allow for
  * stalls, supply their own excuse or ignore time. */
-static const char *excuse_violation(struct model *model, const struct violation *violation)
+static struct excuse excuse_violation(struct model *model, const struct violation *violation)
 {
+    if (violation->excuse != NULL)
+        return (struct excuse){&slow_servers, violation->excuse};
     if (violation->checker != CHECKER_RECOVERY && violation->checker != CHECKER_ERRORS)
-        return violation->excuse;
+        return no_excuse;
     TABLE_FOREACH (phase, model->phases)
         if (phase->begin_ns <= violation->t && violation->t < phase->end_ns)
             return excuse_share(model, 1, 0, phase->name);
-    return NULL;
+    return no_excuse;
 }
 
 /* ---- The verdict ---- */
@@ -323,7 +362,7 @@ static void add_expectation_findings(struct analyzer *analyzer, struct findings 
             failed_step = expectation;
     problem = find_run_problem(model, failed_step);
     if (problem != NULL)
-        add_finding(model, findings, INVALID_RUN, NULL, problem);
+        add_finding(model, findings, INVALID_RUN, no_excuse, problem);
     TABLE_FOREACH (expectation, model->expectations) {
         bool is_step = expectation->t != 0;
         enum severity severity = FAILURE;
@@ -350,12 +389,12 @@ static void add_violation_findings(struct analyzer *analyzer, struct findings *f
 
     TABLE_FOREACH (violation, analyzer->violations) {
         const struct checker *checker = &analyzer->analysis.checkers[violation->checker];
-        const char *excuse;
+        struct excuse excuse;
 
         if (violation->declared || checker == failed)
             continue;
         excuse = excuse_violation(model, violation);
-        if (excuse == NULL)
+        if (excuse.cause == NULL)
             failed = checker;
         add_finding(model, findings, checker->safety ? SAFETY_VIOLATION : FAILURE, excuse,
                     model_format(model, "%s: %s", checker->name, violation->text));
@@ -388,16 +427,16 @@ void decide_verdict(struct analyzer *analyzer)
     analysis->expectation_count = model->expectations.count;
 
     if (problem != NULL)
-        add_finding(model, &findings, INVALID_RUN, NULL, problem);
+        add_finding(model, &findings, INVALID_RUN, no_excuse, problem);
     else
         add_expectation_findings(analyzer, &findings);
     add_violation_findings(analyzer, &findings);
     if (findings.severity == FAILURE && prober != NULL)
-        add_finding(model, &findings, INVALID_RUN, NULL,
+        add_finding(model, &findings, INVALID_RUN, no_excuse,
                     model_format(model,
                                  "%s acquired no lock before the first fault, so this proves "
-                                 "nothing: %s. Repeat the run with less load",
-                                 prober, findings.reason));
+                                 "nothing: %s. %s",
+                                 prober, findings.reason, find_cause_in_run(model)->remedy));
 
     analysis->verdict = verdicts[findings.severity];
     analysis->stalled = findings.severity == EXPLAINED_BY_STALLS;
@@ -405,7 +444,6 @@ void decide_verdict(struct analyzer *analyzer)
     if (findings.count > 1)
         analysis->reason =
             model_format(model, "%s (and %zu more)", findings.reason, findings.count - 1);
-    if (analysis->stalled)
-        analysis->reason =
-            model_format(model, "%s. Repeat the run with less load", analysis->reason);
+    if (findings.cause != NULL)
+        analysis->reason = model_format(model, "%s. %s", analysis->reason, findings.cause->remedy);
 }

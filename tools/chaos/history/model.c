@@ -111,8 +111,8 @@ int64_t model_stalled_ns(const struct model *model, const char *worker, int64_t 
     return sum_stalls(model, 0, worker, from_ns, to_ns);
 }
 
-int64_t model_most_stalled_ns(const struct model *model, int64_t length_ns, int64_t from_ns,
-                              int64_t to_ns)
+int64_t model_most_stalled_ns(const struct model *model, const char *worker, int64_t length_ns,
+                              int64_t from_ns, int64_t to_ns)
 {
     int64_t most_ns = 0;
 
@@ -122,7 +122,7 @@ int64_t model_most_stalled_ns(const struct model *model, int64_t length_ns, int6
 
         if (model->stalls.rows[i].end_ns > begin_ns) {
             int64_t total_ns =
-                sum_stalls(model, i, any_server, begin_ns, MIN(begin_ns + length_ns, to_ns));
+                sum_stalls(model, i, worker, begin_ns, MIN(begin_ns + length_ns, to_ns));
 
             most_ns = MAX(most_ns, total_ns);
         }

@@ -224,10 +224,9 @@ bool model_in_phase(const struct model *model, const char *phase, int64_t t);
 int64_t model_stalled_ns(const struct model *model, const char *worker, int64_t from_ns,
                          int64_t to_ns);
 
-/* Return the longest that the machine or the servers stalled in any period of `length_ns` between
- * two times. */
-int64_t model_most_stalled_ns(const struct model *model, int64_t length_ns, int64_t from_ns,
-                              int64_t to_ns);
+/* Return the highest model_stalled_ns() of any period of `length_ns` between two times. */
+int64_t model_most_stalled_ns(const struct model *model, const char *worker, int64_t length_ns,
+                              int64_t from_ns, int64_t to_ns);
 
 /* Order two structs that begin with a struct origin by worker, try and time. */
 int compare_origins(const void *a, const void *b);
