@@ -558,6 +558,55 @@ START_TEST(stalls_excuse_more_slow_probes_than_failed_ones)
 }
 END_TEST
 
+/* The run lasts 20 s, and its phase "fault" 1 s. */
+static const struct {
+    const char *probes, *metric, *phase, *op;
+    double limit;
+    enum verdict verdict;
+} probed_limits[] = {
+    {"++++", "outage_ms", "", "lt", 100, VERDICT_PASS},
+    {"++++", "outage_ms", "", "lt", 99, VERDICT_INCONCLUSIVE},
+    {"++++", "outage_ms", "fault", "eq", 0, VERDICT_INCONCLUSIVE},
+    {"+", "outage_ms", "", "lt", 5000, VERDICT_INCONCLUSIVE},
+    {"+--+", "outage_ms", "", "le", 300, VERDICT_PASS},
+    {"+--+", "outage_ms", "", "le", 299, VERDICT_INCONCLUSIVE},
+    {"+--+", "outage_ms", "", "le", 199, VERDICT_FAIL},
+    {"+--+", "outage_ms", "", "lt", 50, VERDICT_FAIL},
+    {"+--+", "outage_ms", "", "gt", 100, VERDICT_PASS},
+    {"+--+", "outage_ms", "", "gt", 101, VERDICT_INCONCLUSIVE},
+    {"++++", "availability", "", "ge", 0.99, VERDICT_PASS},
+    {"++++", "availability", "fault", "ge", 0.89, VERDICT_PASS},
+    {"++++", "availability", "fault", "ge", 0.91, VERDICT_INCONCLUSIVE},
+    {"+--+", "availability", "fault", "ge", 0.91, VERDICT_FAIL},
+    {"++++", "count", "", "eq", 4, VERDICT_PASS},
+};
+
+START_TEST(limit_passes_only_if_the_probes_can_resolve_it)
+{
+    enum verdict verdict = probed_limits[_i].verdict;
+
+    begin_held();
+    phase("fault", 0);
+    phase("after", 1000);
+    add_probes(probed_limits[_i].probes);
+    record("expect", 0, "'metric':'probe.%s','phase':'%s','op':'%s','value':%g",
+           probed_limits[_i].metric, probed_limits[_i].phase, probed_limits[_i].op,
+           probed_limits[_i].limit);
+    finish_with(verdict, verdict == VERDICT_INCONCLUSIVE ? "probe_interval" : "");
+    ck_assert(analysis->expectations[0].met == (verdict == VERDICT_PASS));
+}
+END_TEST
+
+START_TEST(unresolved_limit_does_not_hide_a_failure)
+{
+    begin_held();
+    add_probes("++++");
+    expect("probe.outage_ms", "lt", 50);
+    expect("acquire.ok", "ge", 2);
+    finish_with(VERDICT_FAIL, "must be at least 2");
+}
+END_TEST
+
 START_TEST(hanging_scores_no_better_than_failing)
 {
     begin();
@@ -758,6 +807,9 @@ int main(void)
     tcase_add_loop_test(tests, hanging_scores_no_better_than_failing, 0, 2);
     tcase_add_loop_test(
         tests, reads_over_half_the_node_timeout_excuse_only_their_share_of_an_outage, 0, 3);
+    tcase_add_loop_test(tests, limit_passes_only_if_the_probes_can_resolve_it, 0,
+                        sizeof probed_limits / sizeof probed_limits[0]);
+    tcase_add_test(tests, unresolved_limit_does_not_hide_a_failure);
     tcase_add_test(tests, probe_that_outlasts_a_fault_is_not_a_success_during_it);
     tcase_add_loop_test(tests, probes_missed_during_a_stall_are_not_counted, 0, 2);
     tcase_add_test(tests, latency_excludes_waiting_for_the_owner);

@@ -100,6 +100,7 @@ struct expectation {
     int64_t since_ns;  /* When the time limit of a step began to run. */
     int64_t limit_ms;  /* That limit, or 0 if no stall of the machine can explain a failure. */
     bool precondition; /* If it is not met, the run is inconclusive. */
+    bool unresolved;   /* It is not met only because the probes were too far apart to tell. */
     bool met;
 };
 

@@ -61,4 +61,8 @@ void measure_performance(struct analyzer *analyzer);
 /* Evaluate the expectations and set the verdict. This is the last step. */
 void decide_verdict(struct analyzer *analyzer);
 
+/* Return by how much an outage between two probes can change a metric without being seen, in the
+ * metric's unit. Returns 0 for a metric that does not estimate the time of outages. */
+double find_probe_resolution(const struct model *model, const char *metric, const char *phase);
+
 #endif

@@ -105,6 +105,26 @@ static double phase_seconds(const struct model *model, const char *name)
     return (double)total_ns / 1e9;
 }
 
+/* Return the time between two probes, or the length of the run if no prober made a second one. */
+static int64_t find_probe_interval_ns(const struct model *model)
+{
+    TABLE_FOREACH (probe, model->probes)
+        if (probe->end_ns > probe->begin_ns)
+            return probe->end_ns - probe->begin_ns;
+    return model->end_ns - model->begin_ns;
+}
+
+double find_probe_resolution(const struct model *model, const char *metric, const char *phase)
+{
+    double interval_ms = to_ms(find_probe_interval_ns(model));
+
+    if (strcmp(metric, "probe.outage_ms") == 0)
+        return interval_ms;
+    if (strcmp(metric, "probe.availability") == 0)
+        return MIN(1, interval_ms / 1000 / phase_seconds(model, phase));
+    return 0;
+}
+
 /* Count acquisitions in the phase in which they succeeded, since a call may outwait a fault. */
 static void measure_throughput(struct analyzer *analyzer, const char *phase)
 {

@@ -112,6 +112,22 @@ static const char *format_value(struct model *model, const struct metric_info *i
                         info->unit);
 }
 
+/* Withdraw the pass of a metric that is so close to its limit that the probes cannot tell. */
+static void require_resolution(struct model *model, struct expectation *expectation, double actual)
+{
+    double resolution = find_probe_resolution(model, expectation->metric, expectation->phase);
+
+    if (fabs(actual - expectation->value) >= resolution)
+        return;
+    expectation->met = false;
+    expectation->unresolved = true;
+    expectation->text = model_format(
+        model,
+        "%s, but the probes measure it only to within %s. Leave that much room in the limit, or "
+        "lower workload.probe_interval",
+        expectation->text, format_value(model, metric_find(expectation->metric), resolution));
+}
+
 static void evaluate_metric(struct analyzer *analyzer, struct expectation *expectation)
 {
     struct model *model = &analyzer->model;
@@ -131,6 +147,8 @@ static void evaluate_metric(struct analyzer *analyzer, struct expectation *expec
         actual != NULL ? format_value(model, info, *actual) : "not measured",
         expectation->met ? "and" : "but", comparison->phrase,
         format_value(model, info, expectation->value));
+    if (actual != NULL && expectation->met)
+        require_resolution(model, expectation, *actual);
 }
 
 static void expect_violation(struct analyzer *analyzer, const struct declaration *declaration)
@@ -370,6 +388,10 @@ static void add_expectation_findings(struct analyzer *analyzer, struct findings 
 
         if (expectation->met || (failed_step != NULL && !is_step))
             continue;
+        if (expectation->unresolved) {
+            add_finding(model, findings, MISSING_EVIDENCE, no_excuse, reason);
+            continue;
+        }
         if (needs_own_settings(model, expectation)) {
             severity = MISSING_EVIDENCE;
             reason = model_format(model, "this negative control may need its own %s: %s",
