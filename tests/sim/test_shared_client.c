@@ -1,0 +1,219 @@
+/*
+ * What an acquire reports when it is queued behind another one of the same client.
+ */
+#include "scenario.h"
+#include "support.h"
+
+enum {
+    TTL_MS = 10000,
+    THREADS = 20
+};
+
+static uint32_t permits;
+
+static struct sim_lock *start(struct sim *sim, int64_t wait_ms)
+{
+    struct redlock__lease_config config = sim_lock_config(TTL_MS);
+
+    config.wait_ms = wait_ms;
+    config.permits = permits;
+    return sim_acquire(sim, 0, permits != 0 ? "s" REDLOCK_PERMIT_INFIX : "k", &config, NULL);
+}
+
+/* Create a new client, a millisecond from its nodes. Variants 1 and 3 use a semaphore, and
+ * variants 2 and 3 a replica. */
+static struct sim *create_client(uint32_t nodes, int variant)
+{
+    struct sim_config config = sim_defaults(nodes, 1, 1);
+
+    permits = (uint32_t)variant % 2;
+    config.replicas = (uint32_t)variant / 2;
+    config.latency_min_ns = 400 * SIM_US;
+    return sim_new(&config);
+}
+
+static void occupy(struct sim *sim, uint32_t node, int64_t ttl_ms)
+{
+    sim_set_other_owner(sim, node, permits != 0 ? "s" REDLOCK_PERMIT_INFIX "1" : "k", ttl_ms);
+}
+
+/* Start calls gap_ns apart, and return how many of them end with `result`. */
+static int count_results(struct sim *sim, int64_t wait_ms, int64_t gap_ns, int result)
+{
+    struct sim_lock *locks[THREADS];
+    int count = 0;
+
+    for (int i = 0; i < THREADS; i++) {
+        locks[i] = start(sim, wait_ms);
+        sim_run(sim, gap_ns);
+    }
+    for (int i = 0; i < THREADS; i++)
+        count += sim_wait(sim, locks[i]) == result;
+    return count;
+}
+
+START_TEST(test_threads_of_a_new_client_share_one_attempt)
+{
+    struct sim *sim = create_client(1, _i);
+    struct sim_lock *first = start(sim, 0);
+    int busy = count_results(sim, 0, 0, REDLOCK_BUSY);
+
+    ck_assert_int_eq(busy + (first->result == REDLOCK_BUSY), THREADS);
+    ck_assert(sim_held(sim, first) || permits != 0); /* Searches for a permit have no order. */
+    ck_assert_uint_eq(sim_stats(sim, 0).acquired, 1);
+    ck_assert_uint_eq(sim_stats(sim, 0).attempts, 1);
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_wait_that_is_too_short_to_connect_fails_no_other_call)
+{
+    struct sim *sim = create_client(1, _i);
+    struct sim_lock *hasty = start(sim, 1), *lock = start(sim, 0);
+
+    ck_assert_int_eq(sim_wait(sim, hasty), REDLOCK_NO_QUORUM);
+    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
+    scenario_end(sim);
+}
+END_TEST
+
+/* The simulator checks the documented blocking time. */
+START_TEST(test_calls_without_a_wait_report_a_hung_server)
+{
+    struct sim *sim = create_client(1, _i);
+
+    occupy(sim, 0, 100);
+    ck_assert_int_eq(sim_wait(sim, start(sim, 0)), REDLOCK_BUSY);
+    sim_pause_server(sim, 0);
+    sim_run(sim, SIM_MS);
+    ck_assert_int_eq(count_results(sim, 0, 10 * SIM_MS, REDLOCK_NO_QUORUM), THREADS);
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_waits_that_end_together_find_the_lock_busy)
+{
+    struct sim *sim = create_client(1, _i);
+
+    occupy(sim, 0, 0);
+    ck_assert_int_eq(count_results(sim, 1000, 10 * SIM_US, REDLOCK_BUSY), THREADS);
+    ck_assert_int_eq(count_results(sim, 8, 10 * SIM_US, REDLOCK_BUSY), THREADS);
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_call_behind_a_sleeping_waiter_gets_a_current_answer)
+{
+    struct sim *sim = create_client(1, _i / 2);
+    int64_t wait_ms = _i % 2 != 0 ? 20 : 0;
+
+    occupy(sim, 0, 0);
+    (void)start(sim, REDLOCK_WAIT_FOREVER);
+    sim_run(sim, 10 * SIM_S);
+    ck_assert_int_eq(count_results(sim, wait_ms, 30 * SIM_MS, REDLOCK_BUSY), THREADS);
+    sim_pause_server(sim, 0);
+    sim_run(sim, SIM_MS);
+    ck_assert_int_eq(count_results(sim, wait_ms, 30 * SIM_MS, REDLOCK_NO_QUORUM), THREADS);
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_call_without_a_wait_leaves_a_free_lock_to_the_waiter)
+{
+    struct sim *sim = create_client(1, 0);
+    struct sim_lock *waiter = start(sim, REDLOCK_WAIT_FOREVER);
+
+    occupy(sim, 0, 0);
+    sim_run(sim, 10 * SIM_S);
+    sim_delete_key(sim, 0, "k");
+    ck_assert_int_eq(sim_wait(sim, start(sim, 0)), REDLOCK_BUSY);
+    ck_assert(sim_held(sim, waiter));
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_wait_behind_a_local_owner_is_busy_although_its_attempt_is_cut_off)
+{
+    struct sim *sim = create_client(1, _i);
+    struct sim_lock *owner = start(sim, 0), *waiter;
+
+    ck_assert_int_eq(sim_wait(sim, owner), REDLOCK_OK);
+    waiter = start(sim, 100);
+    sim_run(sim, 100 * SIM_MS - 100 * SIM_US);
+    ck_assert_int_eq(sim_release_now(sim, owner), REDLOCK_OK);
+    ck_assert_int_eq(sim_wait(sim, waiter), REDLOCK_BUSY);
+    sim_run(sim, SIM_S);
+    scenario_end(sim);
+}
+END_TEST
+
+/* The waits end before most of the threads have had a turn. */
+START_TEST(test_outage_outranks_an_owner_that_was_seen_before_it)
+{
+    struct sim *sim = create_client(1, 0);
+    struct sim_lock *last = NULL;
+
+    occupy(sim, 0, 100);
+    for (int i = 0; i < THREADS; i++)
+        last = start(sim, 1500);
+    sim_run(sim, 50 * SIM_MS);
+    sim_pause_server(sim, 0);
+    ck_assert_int_eq(sim_wait(sim, last), REDLOCK_NO_QUORUM);
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_one_reply_does_not_show_that_a_semaphore_is_busy)
+{
+    struct sim *sim = create_client(3, 1);
+
+    sim_stop_server(sim, 2);
+    occupy(sim, 0, 0);
+    occupy(sim, 1, 0);
+    (void)start(sim, REDLOCK_WAIT_FOREVER);
+    sim_run(sim, SIM_S);
+    sim_pause_server(sim, 1);
+    sim_run(sim, SIM_MS);
+    ck_assert_int_eq(sim_wait(sim, start(sim, 20)), REDLOCK_NO_QUORUM);
+    scenario_end(sim);
+}
+END_TEST
+
+/* The release of a cancelled acquire is slower than the WAIT connection of the next one. */
+START_TEST(test_attempt_does_not_overtake_the_release_of_a_failed_one)
+{
+    struct sim *sim = create_client(1, 2 + _i % 2);
+    struct sim_lock *lock;
+
+    sim_trigger(sim, 0, 0, SIM_WAIT, 1, SIM_DELAY_REPLY);
+    sim_trigger(sim, 0, 0, SIM_RELEASE, 1, SIM_DELAY_REQUEST);
+    lock = start(sim, 0);
+    sim_run(sim, 20 * SIM_MS);
+    sim_free_lock(sim, lock, false);
+    lock = start(sim, _i < 2 ? 0 : 100);
+    sim_run(sim, 90 * SIM_MS);
+    sim_deliver(sim, 0, 0);
+    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
+    ck_assert_uint_eq(sim_stats(sim, 0).attempts, 2);
+    scenario_end(sim);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("shared client");
+    TCase *t = test_add_case(suite, "shared client", NULL, NULL);
+
+    tcase_add_loop_test(t, test_threads_of_a_new_client_share_one_attempt, 0, 4);
+    tcase_add_loop_test(t, test_wait_that_is_too_short_to_connect_fails_no_other_call, 0, 4);
+    tcase_add_loop_test(t, test_calls_without_a_wait_report_a_hung_server, 0, 4);
+    tcase_add_loop_test(t, test_waits_that_end_together_find_the_lock_busy, 0, 4);
+    tcase_add_loop_test(t, test_call_behind_a_sleeping_waiter_gets_a_current_answer, 0, 8);
+    tcase_add_test(t, test_call_without_a_wait_leaves_a_free_lock_to_the_waiter);
+    tcase_add_loop_test(t, test_wait_behind_a_local_owner_is_busy_although_its_attempt_is_cut_off,
+                        0, 4);
+    tcase_add_test(t, test_outage_outranks_an_owner_that_was_seen_before_it);
+    tcase_add_test(t, test_one_reply_does_not_show_that_a_semaphore_is_busy);
+    tcase_add_loop_test(t, test_attempt_does_not_overtake_the_release_of_a_failed_one, 0, 4);
+    return test_run_suite(suite);
+}
