@@ -41,6 +41,8 @@ static enum defect {
     DOES_NOT_AWAIT_HANDSHAKES,
     KEEPS_ITS_BACKOFF,
     TAKES_A_REFUSAL_FOR_AN_ERROR,
+    IGNORES_OTHER_THREADS,
+    ASSUMES_AN_OWNER,
     CORRUPTS_A_LEASE,
     CORRUPTS_A_CLAIM,
     CORRUPTS_A_KEY
@@ -66,7 +68,9 @@ typedef int64_t handshake_fn(const struct redlock__monitor *monitor, uint32_t vo
                              uint32_t counted, int64_t grace_ns, int64_t deadline_ns,
                              int64_t now_ns);
 typedef void afresh_fn(struct redlock__pool *pool, int64_t now_ns);
+typedef void reason_fn(struct redlock__lease *lease, int reason);
 
+reason_fn __real_redlock__lease_set_reason, __wrap_redlock__lease_set_reason;
 deadline_fn __real_redlock__lease_handle_deadline, __wrap_redlock__lease_handle_deadline;
 restarted_fn __real_redlock__monitor_restarted_nodes, __wrap_redlock__monitor_restarted_nodes;
 attempt_fn __real_redlock__lease_begin_attempt, __wrap_redlock__lease_begin_attempt;
@@ -212,6 +216,12 @@ void __wrap_redlock__pool_start_afresh(struct redlock__pool *pool, int64_t now_n
         __real_redlock__pool_start_afresh(pool, now_ns);
 }
 
+void __wrap_redlock__lease_set_reason(struct redlock__lease *lease, int reason)
+{
+    if (defect != IGNORES_OTHER_THREADS)
+        __real_redlock__lease_set_reason(lease, defect == ASSUMES_AN_OWNER ? REDLOCK_BUSY : reason);
+}
+
 START_TEST(test_finds_a_delete_before_the_reported_deadline)
 {
     defect = FORGETS_REPORTED_DEADLINE;
@@ -301,6 +311,8 @@ static const struct {
     {TAKES_A_REFUSAL_FOR_AN_ERROR, SIM_CHECK_NEW_CLIENT},
     {KEEPS_ITS_BACKOFF, SIM_CHECK_IDLE_CLIENT},
     {TAKES_A_REFUSAL_FOR_AN_ERROR, SIM_CHECK_IDLE_CLIENT},
+    {IGNORES_OTHER_THREADS, SIM_CHECK_OUTAGE},
+    {ASSUMES_AN_OWNER, SIM_CHECK_BUSY},
 };
 
 /* Each defect runs in both swarms. */

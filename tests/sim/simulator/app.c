@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/outcome.h"
 #include "lock/validity.h"
 #include "sim.h"
 
@@ -257,6 +258,29 @@ int sim_wait(struct sim *sim, struct sim_lock *lock)
     if (!sim_run_until(sim, operation_has_ended, lock, 3600 * SIM_S))
         sim_violate(sim, SIM_CHECK_BOUNDS, "an operation did not end within an hour");
     return lock->result;
+}
+
+int sim_explain_acquire(struct sim *sim, const struct sim_lock *lock, redlock_error *error)
+{
+    const struct sim_client *client = &sim->clients[lock->client];
+    struct redlock__driver driver = {.engine = client->engine,
+                                     .now_ns = sim_clock(client, sim->now_ns)};
+    struct redlock__outcome outcome = {.code = lock->result,
+                                       .acquiring = true,
+                                       .waited = lock->waits,
+                                       .node_count = sim->config.n,
+                                       .nodes = driver.results};
+
+    for (uint32_t i = 0; i < sim->config.n; i++) {
+        redlock_node_result *node = &driver.results[i];
+
+        node->vote = lock->lease->nodes[i].vote;
+        node->refusal = lock->lease->nodes[i].refusal;
+        (void)snprintf(node->address, sizeof node->address, "node %u", i);
+        (void)snprintf(node->text, sizeof node->text, "%s",
+                       redlock__lease_vote_text(lock->lease, i));
+    }
+    return redlock__report_locked(&driver, &outcome, error);
 }
 
 bool sim_held(const struct sim *sim, const struct sim_lock *lock)

@@ -41,7 +41,9 @@ const char *sim_check_name(uint32_t check)
                                                        "waiter-order",
                                                        "wait-outlasts-outage",
                                                        "first-call-when-new",
-                                                       "first-call-when-idle"};
+                                                       "first-call-when-idle",
+                                                       "no-false-outage",
+                                                       "no-false-busy"};
     return names[__builtin_ctz(check)];
 }
 

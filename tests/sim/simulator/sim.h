@@ -277,8 +277,10 @@ enum {
     SIM_CHECK_NEW_CLIENT =
         524288, /* a new client's first call after the faults gets the right answer */
     SIM_CHECK_IDLE_CLIENT = 1048576, /* so does that of a client that was idle throughout */
+    SIM_CHECK_OUTAGE = 2097152,      /* no call reports an outage while a quorum is healthy */
+    SIM_CHECK_BUSY = 4194304,        /* no call reports a busy lock while no quorum can answer */
 
-    SIM_CHECK_COUNT = 21,
+    SIM_CHECK_COUNT = 23,
     SIM_CHECK_ALL = (1 << SIM_CHECK_COUNT) - 1
 };
 
@@ -401,6 +403,9 @@ void sim_free_lock(struct sim *sim, struct sim_lock *lock, bool leave_keys);
 
 /* Run until the lock's operation completes, and return its result. */
 int sim_wait(struct sim *sim, struct sim_lock *lock);
+
+/* Return the code that the application gets for a finished acquire, and fill `error`. */
+int sim_explain_acquire(struct sim *sim, const struct sim_lock *lock, redlock_error *error);
 
 /* Return true if the application believes that it holds the lock. */
 bool sim_held(const struct sim *sim, const struct sim_lock *lock);

@@ -7,7 +7,6 @@
  */
 #include <stdio.h>
 
-#include "api/outcome.h"
 #include "lock/validity.h"
 #include "swarm.h"
 
@@ -71,29 +70,6 @@ void swarm_delay_recovery(struct swarm *swarm, int64_t for_ns)
     swarm->recovered_ns = redlock__max(swarm->recovered_ns, swarm->sim->now_ns + for_ns);
 }
 
-/* Return the code that the application gets for a finished acquire, and its message. */
-static int explain_result(struct sim *sim, const struct sim_lock *lock, redlock_error *error)
-{
-    const struct sim_client *client = &sim->clients[lock->client];
-    struct redlock__driver driver = {.engine = client->engine,
-                                     .now_ns = sim_clock(client, sim->now_ns)};
-    struct redlock__outcome outcome = {.code = lock->result,
-                                       .acquiring = true,
-                                       .node_count = sim->config.n,
-                                       .nodes = driver.results};
-
-    for (uint32_t i = 0; i < sim->config.n; i++) {
-        redlock_node_result *node = &driver.results[i];
-
-        node->vote = lock->lease->nodes[i].vote;
-        node->refusal = lock->lease->nodes[i].refusal;
-        (void)snprintf(node->address, sizeof node->address, "node %u", i);
-        (void)snprintf(node->text, sizeof node->text, "%s",
-                       redlock__lease_vote_text(lock->lease, i));
-    }
-    return redlock__report_locked(&driver, &outcome, error);
-}
-
 /* Give a key to another owner on a quorum of the nodes, or on more. */
 static void occupy_key(struct swarm *swarm, const char *key)
 {
@@ -134,7 +110,7 @@ static void check_first_call(struct swarm *swarm, uint32_t client, uint32_t chec
     config.fence = swarm_chance(swarm, swarm->fence_percent) && swarm_can_fence(swarm, client, key);
     lock = sim_acquire(sim, client, key, &config, NULL);
     (void)sim_wait(sim, lock);
-    result = explain_result(sim, lock, &error);
+    result = sim_explain_acquire(sim, lock, &error);
     /* A node timeout can be longer than the TTL. */
     if ((result == REDLOCK_NO_QUORUM || result == REDLOCK_EXPIRED) && may_fail) {
         swarm->result.waived |= check;
