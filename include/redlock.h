@@ -146,7 +146,9 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_client_new(const char *uris,
  * quorum has done so. After a failure there is nothing to release.
  *
  * By default, the call makes one attempt and the lock is not renewed. Set `wait_ms` to wait for a
- * busy lock, and `renew` if the work may outlast the TTL.
+ * busy lock, and `renew` if the work may outlast the TTL. The attempt is repeated if simultaneous
+ * clients have split the vote, so that normally one of them wins. To run a job once per period, set
+ * `min_hold_ms`. See "What busy proves" in docs/safety.md.
  *
  * @code
  * redlock_error error;
@@ -175,14 +177,15 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_client_new(const char *uris,
  * @param lock     Receives the handle. Pass it to redlock_release() or redlock_detach().
  * @param error    Receives the details of a failure. May be NULL.
  * @retval REDLOCK_OK                 The lock is held.
- * @retval REDLOCK_BUSY               Another owner holds the lock or is acquiring it.
+ * @retval REDLOCK_BUSY               Another owner held or was acquiring the lock during the call.
  * @retval REDLOCK_NO_QUORUM          Too few nodes gave a usable reply, or the key may be left from
  *                                    a failed attempt that this client is still releasing.
  * @retval REDLOCK_QUARANTINED        Too many nodes may have lost data. The message says when to
  *                                    try again.
  * @retval REDLOCK_EXPIRED            The replies came so late that no validity was left.
  * @retval REDLOCK_TIMED_OUT          `wait_ms` has passed. A wait retries after the four failures
- *                                    above, and redlock_error::cause has the last one.
+ *                                    above, and redlock_error::cause has the last one, or
+ *                                    REDLOCK_NO_QUORUM if no answer came in time.
  * @retval REDLOCK_CANCELLED          redlock_cancel() was called on the `cancel` handle.
  * @retval REDLOCK_ERR_AUTH           Rejected credentials or ACL rules prevent a quorum.
  * @retval REDLOCK_ERR_ARGUMENT       The key or an option is invalid, the TTL leaves no validity,
@@ -277,7 +280,7 @@ REDLOCK_API void redlock_client_free(redlock_client *client);
 typedef enum redlock_result {
     REDLOCK_OK = 0,           /**< The call succeeded. */
     REDLOCK_PENDING = -1,     /**< The operation is still in progress. */
-    REDLOCK_BUSY = -2,        /**< Another owner holds the lock or is acquiring it. */
+    REDLOCK_BUSY = -2,        /**< Another owner held or was acquiring the lock during the call. */
     REDLOCK_NO_QUORUM = -3,   /**< Too few nodes gave a usable reply. */
     REDLOCK_TIMED_OUT = -4,   /**< The wait ended. redlock_error::cause gives the reason. */
     REDLOCK_EXPIRED = -5,     /**< The lock reached its deadline. */
