@@ -4,7 +4,7 @@
 #
 # The default tier installs the existing build instead of compiling the library again. The ci tier
 # runs the installation block and Docker Compose. With --quickstart, the full tier also runs
-# tools/quickstart.sh.
+# tools/quickstart.sh, and then the harness.
 set -euo pipefail
 
 root=${REDLOCK_SOURCE_DIR:-$(cd "$(dirname "$0")/../.." && pwd)}
@@ -37,7 +37,7 @@ fail() {
 # Set `port` to the first of five unused ports below the ephemeral range.
 choose_ports() {
     local offset=0
-    port=$((10000 + RANDOM % 9000))
+    port=$((10000 + RANDOM % 10000))
     while [ "$offset" -lt 5 ]; do
         if (exec 3<>"/dev/tcp/127.0.0.1/$((port + offset))") 2>/dev/null; then
             port=$((port + 5)) offset=0
@@ -96,6 +96,20 @@ check_compose() {
     redlock run -n report -- true || fail "the first attempt failed on the containers"
 }
 
+# Run the command in block 7, and compare the headings, verdicts and modes that it prints.
+check_harness() {
+    local command line
+    command=$(sed -n 's/^\$ //p' "$work/block7")
+    if ! docker info >/dev/null 2>&1; then
+        report_skip "the README's harness command needs Docker for its containers"
+        command=${command/--runtime docker/}
+    fi
+    $command >output || fail "the harness failed: $(cat output)"
+    while read -r line; do
+        grep -qF "${line:0:48}" output || fail "the harness printed: $(cat output)"
+    done < <(sed 1d "$work/block7")
+}
+
 mkdir "$work/source"
 for entry in "$root"/*; do
     [[ $entry == "$root"/build* || $entry == "$build" ]] || cp -R "$entry" "$work/source"
@@ -103,14 +117,14 @@ done
 cd "$work/source"
 
 words=$(wc -w <README.md)
-[ "$words" -le 900 ] || fail "README.md has $words words, but the limit is 900; move details to a guide"
+[ "$words" -le 1000 ] || fail "README.md has $words words, but the limit is 1000; move details to a guide"
 
 choose_ports
 blocks=$(sed "s/:6379/:$port/" README.md | awk -v prefix="$work/block" '
     /^```/ { inside = !inside; count += inside; next }
     inside { print > (prefix count) }
     END { print count }')
-[ "$blocks" -eq 6 ] || fail "README.md has $blocks code blocks, but the tests cover 6"
+[ "$blocks" -eq 7 ] || fail "README.md has $blocks code blocks, but the tests cover 7"
 # tests/examples/check_cpp.py covers block 5.
 cp "$work/block3" example.c
 
@@ -124,6 +138,7 @@ while read -r script _; do
         "$script" --help >/dev/null
     fi
 done <"$work/block1"
+[ "$mode" != --quickstart ] || check_harness
 
 if tier_includes ci; then
     run_block 2
