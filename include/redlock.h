@@ -1019,8 +1019,8 @@ REDLOCK_API int64_t redlock_fencing_token(const redlock_lock *lock);
 /**
  * Copy the value that the nodes store at the lock's key.
  *
- * The value is 32 random hexadecimal digits and `:redlock`, followed by `:` and the client's label
- * unless that is empty.
+ * The value is 32 hexadecimal digits and `:redlock`, followed by `:` and the client's label unless
+ * that is empty. The first 24 digits are random for each attempt, and the last 8 for each client.
  *
  * Thread-safe. Does not block.
  *
