@@ -195,7 +195,7 @@ struct redlock__lease *redlock__queue_head(const struct redlock__key *key)
 
     if (first_try == NULL)
         return waiter;
-    if (waiter == NULL || redlock__lease_has_outage(waiter))
+    if (waiter == NULL || (redlock__lease_has_outage(waiter) && key->busy_ns == 0))
         return first_try;
     return first_try->acquire.last_reason == REDLOCK_PENDING ? waiter : first_try;
 }

@@ -104,7 +104,7 @@ static inline struct redlock__lease *redlock__queue_first_try(const struct redlo
 
 /* Return the queued lease that acts next, or NULL if there is none. That is the first waiter. An
  * acquire without a wait goes before it only to repeat its attempt, or if the waiter is backing off
- * from an outage. */
+ * from an outage that may still last. */
 struct redlock__lease *redlock__queue_head(const struct redlock__key *key);
 
 /* Remove a lease from its queue, or end its ownership of its key. It may have neither. */

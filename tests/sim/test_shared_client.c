@@ -199,6 +199,24 @@ START_TEST(test_attempt_does_not_overtake_the_release_of_a_failed_one)
 }
 END_TEST
 
+START_TEST(test_waiter_regains_its_place_after_an_outage)
+{
+    struct sim *sim = create_client(1, 0);
+    struct sim_lock *waiter = start(sim, REDLOCK_WAIT_FOREVER), *owner;
+
+    sim_set_error(sim, 0, SIM_SET, "OOM command not allowed");
+    sim_run(sim, SIM_S);
+    scenario_await_poll(sim, SIM_SET);
+    sim_set_error(sim, 0, SIM_SET, NULL);
+    owner = start(sim, 0);
+    ck_assert_int_eq(sim_wait(sim, owner), REDLOCK_OK);
+    sim_free_lock(sim, owner, false);
+    ck_assert_int_eq(sim_wait(sim, start(sim, 0)), REDLOCK_BUSY);
+    ck_assert(sim_held(sim, waiter));
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("shared client");
@@ -215,5 +233,6 @@ int main(void)
     tcase_add_test(t, test_outage_outranks_an_owner_that_was_seen_before_it);
     tcase_add_test(t, test_one_reply_does_not_show_that_a_semaphore_is_busy);
     tcase_add_loop_test(t, test_attempt_does_not_overtake_the_release_of_a_failed_one, 0, 4);
+    tcase_add_test(t, test_waiter_regains_its_place_after_an_outage);
     return test_run_suite(suite);
 }
