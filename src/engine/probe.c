@@ -43,10 +43,10 @@ static bool try_conclude(struct redlock__probe *probe)
     return true;
 }
 
-/* Replace any running probe with `command` on `nodes`. */
+/* Replace any running probe with `command` on `nodes`, of which `replies` must answer. */
 static void start_probe(struct redlock__probe *probe, struct redlock__router *router,
                         const struct redlock__lease *lease, enum redlock__command command,
-                        uint32_t nodes, uint32_t needed, int64_t now_ns)
+                        uint32_t nodes, uint32_t needed, uint32_t replies, int64_t now_ns)
 {
     struct redlock__key *key = lease->key;
     struct redlock__tag tag = {.owner = key, .command = command, .probe_no = ++probe->number};
@@ -54,7 +54,7 @@ static void start_probe(struct redlock__probe *probe, struct redlock__router *ro
     int64_t deadline_ns = redlock__pool_node_deadline(router->pool, lease->ttl_ms, now_ns);
 
     probe->needed = needed;
-    probe->missing = command == REDLOCK__CMD_PROBE_PERMITS ? lease->quorum : 0;
+    probe->missing = replies;
     probe->permits = lease->permits != 0 ? lease->permits : 1;
     memset(probe->holders, 0, probe->permits);
     probe->absent = (struct redlock__permits){0};
@@ -71,18 +71,19 @@ static enum redlock__command choose_command(const struct redlock__lease *lease)
 
 void redlock__probe_locks(struct redlock__probe *probe, struct redlock__router *router,
                           const struct redlock__monitor *monitor,
-                          const struct redlock__lease *lease, int64_t now_ns)
+                          const struct redlock__lease *lease, bool needs_quorum, int64_t now_ns)
 {
     uint32_t voters = redlock__monitor_voters(monitor);
     uint32_t needed = redlock__count_nodes(voters) - lease->quorum + 1;
 
     if (!redlock__monitor_has_quorum(monitor, voters))
-        start_probe(probe, router, lease, choose_command(lease), 0, 1, now_ns);
-    else if (lease->permits == 0)
+        start_probe(probe, router, lease, choose_command(lease), 0, 1, lease->quorum, now_ns);
+    else if (needs_quorum)
+        start_probe(probe, router, lease, choose_command(lease), voters, needed, lease->quorum,
+                    now_ns);
+    else
         start_probe(probe, router, lease, REDLOCK__CMD_PROBE, choose_nodes(lease, voters, needed),
-                    needed, now_ns);
-    else /* Each permit may be held on other nodes. */
-        start_probe(probe, router, lease, REDLOCK__CMD_PROBE_PERMITS, voters, needed, now_ns);
+                    needed, 0, now_ns);
 }
 
 void redlock__probe_split(struct redlock__probe *probe, struct redlock__router *router,
@@ -96,9 +97,10 @@ void redlock__probe_split(struct redlock__probe *probe, struct redlock__router *
                                   redlock__count_nodes(lease->acquire.busy_nodes));
 
     if (needed <= 0)
-        start_probe(probe, router, lease, choose_command(lease), 0, 1, now_ns);
+        start_probe(probe, router, lease, choose_command(lease), 0, 1, lease->quorum, now_ns);
     else
-        start_probe(probe, router, lease, choose_command(lease), nodes, (uint32_t)needed, now_ns);
+        start_probe(probe, router, lease, choose_command(lease), nodes, (uint32_t)needed,
+                    lease->quorum, now_ns);
 }
 
 void redlock__probe_turns(struct redlock__probe *probe, struct redlock__router *router,
@@ -108,7 +110,7 @@ void redlock__probe_turns(struct redlock__probe *probe, struct redlock__router *
 
     start_probe(probe, router, lease,
                 lease->permits == 0 ? REDLOCK__CMD_PROBE_TURN : REDLOCK__CMD_PROBE_PERMIT_TURNS,
-                redlock__node_bit(node) & responsive, 1, now_ns);
+                redlock__node_bit(node) & responsive, 1, 0, now_ns);
 }
 
 void redlock__probe_cancel(struct redlock__probe *probe)
@@ -132,8 +134,10 @@ bool redlock__probe_handle_event(struct redlock__probe *probe, uint32_t node,
     if (event->tag.probe_no != probe->number || !redlock__has_node(probe->pending, node))
         return false;
     probe->pending &= ~redlock__node_bit(node);
+    if (probe->missing > 0 && event->result == REDLOCK__RESULT_REPLY &&
+        reply->vote != REDLOCK_VOTE_ERROR)
+        probe->missing--;
     if (reply->vote == REDLOCK_VOTE_OURS) { /* MGET */
-        probe->missing -= probe->missing > 0;
         for (uint32_t number = 1; number <= probe->permits; number++)
             if (redlock__permits_has(&reply->present, number))
                 probe->holders[number - 1]++;

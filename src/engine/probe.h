@@ -6,7 +6,7 @@
  * absent as soon as the replies can no longer show that. An error or a timeout shows nothing, so a
  * probe never hides a lock that an attempt would acquire.
  *
- * A probe of permits can make an acquire report a busy semaphore, so a quorum must answer it.
+ * A probe that can make an acquire report a busy lock must also be answered by a quorum.
  */
 #ifndef REDLOCK__PROBE_H
 #define REDLOCK__PROBE_H
@@ -28,7 +28,7 @@ struct redlock__probe {
     uint32_t number;  /* identifies the replies to the latest probe */
     uint32_t pending; /* nodes that are yet to reply; 0 once the probe has its result */
     uint32_t needed;  /* nodes that must have a key for it to count as present */
-    uint32_t missing; /* replies that a probe of permits still lacks for a quorum */
+    uint32_t missing; /* replies that it still lacks, if it needs a quorum */
     uint32_t permits; /* the permits from 1 to this number are probed */
     uint8_t holders[REDLOCK_MAX_PERMITS]; /* for each permit, the nodes that have its key */
 
@@ -39,10 +39,11 @@ struct redlock__probe {
 
 /* Start a probe for the lock, or for all permits, that the queued `lease` waits for. If too few
  * nodes can vote, the result is known at once: all are absent, and an attempt reports the outage.
+ * With `needs_quorum`, which permits require, it asks every voter, and otherwise as few as it can.
  */
 void redlock__probe_locks(struct redlock__probe *probe, struct redlock__router *router,
                           const struct redlock__monitor *monitor,
-                          const struct redlock__lease *lease, int64_t now_ns);
+                          const struct redlock__lease *lease, bool needs_quorum, int64_t now_ns);
 
 /* Start a probe for the same locks after an attempt that may have split the vote. It asks every
  * responsive node, because the winner need not be the client whose keys refused that attempt. */

@@ -44,9 +44,10 @@ enum wait_state {
 /* What a client knows about the other clients of a key. It is allocated when first needed. */
 struct redlock__wait {
     enum wait_state state;
-    uint32_t attempts; /* running attempts that began during this wait */
-    uint32_t chosen;   /* permit for the attempt that is due */
-    bool moving;       /* the lock was last seen passing from one waiter to the next */
+    uint32_t attempts;  /* running attempts that began during this wait */
+    uint32_t chosen;    /* permit for the attempt that is due */
+    bool moving;        /* the lock was last seen passing from one waiter to the next */
+    bool answers_queue; /* the running poll asks a quorum, so that it can show a busy lock */
 
     struct redlock__permits candidates; /* believed to be free, and not attempted yet */
     struct redlock__permits unused;     /* candidates for which this client took a wake-up */
@@ -114,7 +115,7 @@ static int64_t ask_due_ns(const struct redlock__key *key, int64_t now_ns)
 {
     if (redlock__queue_first_try(key) != NULL)
         return now_ns;
-    return key->ask_by_ns != 0 ? key->ask_by_ns : REDLOCK__NEVER;
+    return key->ask_by_ns != 0 ? redlock__max(key->ask_by_ns, now_ns) : REDLOCK__NEVER;
 }
 
 /* Record that the key has an owner now, and end the queued acquires that have no wait. */
@@ -228,8 +229,7 @@ static int64_t poll_delay_ns(const struct redlock__waiter *waiter,
  *    - else a quarter to half of the time waited while it is blocked, up to a second;
  *    - at least half to all of the time waited, from 10 ms up to poll_ms.
  *
- * No backoff or delay lasts beyond the time at which a queued acquire needs an answer. The head
- * then attempts a lock, or polls a semaphore.
+ * No backoff or delay lasts beyond the time at which a queued acquire needs an answer.
  */
 static struct step next_step(const struct redlock__waiter *waiter,
                              const struct redlock__lease *lease, int64_t now_ns)
@@ -256,12 +256,13 @@ static struct step next_step(const struct redlock__waiter *waiter,
                          redlock__add_saturating(wait->expiry_ns, REDLOCK__MS + jitter_ns));
         if (wait->polled_ns < final_ns)
             poll_ns = redlock__min(poll_ns, final_ns);
-        poll_ns = redlock__min(poll_ns, ask_ns);
     }
-    if (lease->permits != 0 || poll_ns < redlock__min(final_ns, ask_ns))
+    if (!wait->answers_queue)
+        poll_ns = redlock__min(poll_ns, ask_ns);
+    if (lease->permits != 0 || poll_ns < final_ns)
         return (struct step){ACTION_POLL, poll_ns};
 
-    retry_ns = redlock__min(redlock__max(final_ns, retry_ns), ask_ns);
+    retry_ns = redlock__max(final_ns, retry_ns);
     if (poll_ns < wait->turn_until_ns)
         retry_ns = redlock__min(retry_ns, poll_ns);
     return (struct step){ACTION_ATTEMPT, retry_ns};
@@ -275,6 +276,7 @@ static void go_to_sleep(struct redlock__waiter *waiter, struct redlock__wait *wa
 {
     redlock__probe_cancel(&wait->probe);
     wait->state = WAIT_SLEEPING;
+    wait->answers_queue = false;
     wait->polled_ns = now_ns;
     wait->expiry_ns = expiry_ns;
     wait->jitter = (uint32_t)(redlock__random(&waiter->leases->random) % JITTER_STEPS);
@@ -318,9 +320,8 @@ static void continue_poll(struct redlock__waiter *waiter, const struct redlock__
 {
     struct redlock__wait *wait = head->key->wait;
     const struct redlock__probe *probe = &wait->probe;
+    bool answers_queue = wait->answers_queue;
 
-    if (wait->state == WAIT_SLEEPING)
-        return;
     if (wait->state == WAIT_WATCHING && probe->pending == 0) {
         wait->moving = redlock__permits_is_empty(&probe->absent);
         if (wait->moving)
@@ -343,8 +344,7 @@ static void continue_poll(struct redlock__waiter *waiter, const struct redlock__
     }
     if (wait->state == WAIT_CONFIRMING && probe->pending == 0)
         adopt_absent_locks(waiter, wait, &probe->absent, now_ns);
-    /* The poll of a lock may ask fewer nodes than a quorum, so it answers no other acquire. */
-    if (head->permits != 0 && wait->state == WAIT_SLEEPING &&
+    if (answers_queue && wait->state == WAIT_SLEEPING &&
         redlock__permits_is_empty(&wait->candidates))
         record_busy(waiter, head->key, now_ns);
 }
@@ -356,11 +356,13 @@ static void begin_poll(struct redlock__waiter *waiter, const struct redlock__lea
 {
     struct redlock__wait *wait = head->key->wait;
 
-    if (wait->moving && head->permits == 0 && is_listening(waiter, head->key)) {
+    wait->answers_queue = head->permits != 0 || now_ns >= ask_due_ns(head->key, now_ns);
+    if (wait->moving && !wait->answers_queue && is_listening(waiter, head->key)) {
         probe_turns(waiter, head, WAIT_WATCHING, now_ns);
     } else {
         wait->state = WAIT_PROBING;
-        redlock__probe_locks(&wait->probe, waiter->router, waiter->monitor, head, now_ns);
+        redlock__probe_locks(&wait->probe, waiter->router, waiter->monitor, head,
+                             wait->answers_queue, now_ns);
     }
 }
 

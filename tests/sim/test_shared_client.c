@@ -163,9 +163,9 @@ START_TEST(test_outage_outranks_an_owner_that_was_seen_before_it)
 }
 END_TEST
 
-START_TEST(test_one_reply_does_not_show_that_a_semaphore_is_busy)
+START_TEST(test_one_reply_does_not_show_that_a_lock_is_busy)
 {
-    struct sim *sim = create_client(3, 1);
+    struct sim *sim = create_client(3, _i);
 
     sim_stop_server(sim, 2);
     occupy(sim, 0, 0);
@@ -217,6 +217,26 @@ START_TEST(test_waiter_regains_its_place_after_an_outage)
 }
 END_TEST
 
+START_TEST(test_call_without_a_wait_does_not_take_the_turn_of_another_client)
+{
+    struct sim *sim = scenario_new(3, 3, 1);
+    struct redlock__lease_config config = sim_lock_config(TTL_MS);
+    struct sim_lock *owner = sim_lock_now(sim, 2, "k", TTL_MS), *next;
+
+    config.wait_ms = REDLOCK_WAIT_FOREVER;
+    next = sim_acquire(sim, 1, "k", &config, NULL);
+    sim_run(sim, 100 * SIM_MS);
+    (void)sim_acquire(sim, 0, "k", &config, NULL);
+    sim_run(sim, 100 * SIM_MS);
+    sim_pause_client(sim, 1);
+    ck_assert_int_eq(sim_release_now(sim, owner), REDLOCK_OK);
+    ck_assert_int_eq(sim_try(sim, 0, "k", TTL_MS), REDLOCK_BUSY);
+    sim_resume_client(sim, 1);
+    scenario_await_within(sim, next, 10 * SIM_MS);
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("shared client");
@@ -231,8 +251,9 @@ int main(void)
     tcase_add_loop_test(t, test_wait_behind_a_local_owner_is_busy_although_its_attempt_is_cut_off,
                         0, 4);
     tcase_add_test(t, test_outage_outranks_an_owner_that_was_seen_before_it);
-    tcase_add_test(t, test_one_reply_does_not_show_that_a_semaphore_is_busy);
+    tcase_add_loop_test(t, test_one_reply_does_not_show_that_a_lock_is_busy, 0, 2);
     tcase_add_loop_test(t, test_attempt_does_not_overtake_the_release_of_a_failed_one, 0, 4);
     tcase_add_test(t, test_waiter_regains_its_place_after_an_outage);
+    tcase_add_test(t, test_call_without_a_wait_does_not_take_the_turn_of_another_client);
     return test_run_suite(suite);
 }
