@@ -132,14 +132,13 @@ static void record_busy(struct redlock__waiter *waiter, struct redlock__key *key
     }
 }
 
-/* If the lease's attempt has just failed, record what that shows. An outage voids what was known,
+/* If the lease's attempt has just failed, record that in `key`. An outage voids what was known,
  * but ends no other acquire, which may have more time to connect or other options. An attempt that
  * was cancelled or timed out shows no outage. */
 static void record_failed_attempt(struct redlock__waiter *waiter,
-                                  const struct redlock__lease *lease, int64_t now_ns)
+                                  const struct redlock__lease *lease, struct redlock__key *key,
+                                  int64_t now_ns)
 {
-    struct redlock__key *key = redlock__queue_key(lease);
-
     if (lease->key->owner != lease || lease->state == REDLOCK__LEASE_ACQUIRING || lease->was_held)
         return;
     if (redlock__lease_met_other_owner(lease))
@@ -155,6 +154,11 @@ void redlock__waiter_check_local_owner(struct redlock__waiter *waiter, struct re
         record_busy(waiter, key, now_ns);
 }
 
+static bool was_busy_during(const struct redlock__key *key, const struct redlock__lease *acquire)
+{
+    return key->busy_ns != 0 && key->busy_ns >= acquire->timed_since_ns;
+}
+
 bool redlock__waiter_saw_owner(const struct redlock__lease *lease)
 {
     const struct redlock__key *key = redlock__queue_key(lease);
@@ -162,7 +166,7 @@ bool redlock__waiter_saw_owner(const struct redlock__lease *lease)
     /* A hung node can keep an attempt open long after a quorum has replied. */
     if (key->owner != NULL && !key->owner->was_held && redlock__lease_met_other_owner(key->owner))
         return true;
-    return key->busy_ns != 0 && key->busy_ns >= lease->timed_since_ns;
+    return was_busy_during(key, lease);
 }
 
 /* ---- When a waiter acts ---- */
@@ -266,6 +270,40 @@ static struct step next_step(const struct redlock__waiter *waiter,
     if (poll_ns < wait->turn_until_ns)
         retry_ns = redlock__min(retry_ns, poll_ns);
     return (struct step){ACTION_ATTEMPT, retry_ns};
+}
+
+/* ---- Permits that the client uses itself ---- */
+
+/* Return the entry of one of a semaphore's permits, or NULL if the client does not use it. */
+static const struct redlock__key *find_permit(const struct redlock__waiter *waiter,
+                                              const struct redlock__key *semaphore, uint32_t number)
+{
+    char name[REDLOCK__PERMIT_KEY_LEN];
+    size_t len = redlock__permit_key(name, semaphore->bytes, semaphore->len, number);
+
+    return redlock__key_find(&waiter->leases->keys, name, len);
+}
+
+/* Return true if `head` needs the result of another local lease's attempt on `permit`. */
+static bool is_undecided(const struct redlock__key *permit, const struct redlock__lease *head)
+{
+    return permit->owner != NULL && !redlock__lease_has_deadline(permit->owner) &&
+           !was_busy_during(permit, head);
+}
+
+/* Count the permits as absent whose keys may belong to the client's own attempts. While a replica
+ * hangs, for example, those attempts all fail, but keep the keys most of the time. */
+static void ignore_own_attempts(const struct redlock__waiter *waiter,
+                                const struct redlock__lease *head, struct redlock__permits *absent)
+{
+    for (uint32_t number = 1; number <= head->permits; number++) {
+        const struct redlock__key *permit = find_permit(waiter, head->key, number);
+
+        if (permit != NULL &&
+            (is_undecided(permit, head) ||
+             redlock__count_nodes(redlock__key_leftovers(permit)) >= head->quorum))
+            redlock__permits_add(absent, number);
+    }
 }
 
 /* ---- Polls ---- */
@@ -459,18 +497,6 @@ static void begin_wait_if_needed(struct redlock__waiter *waiter, struct redlock_
     }
 }
 
-/* Return the local lease that is acquiring or holding a permit of `semaphore`, or NULL. */
-static const struct redlock__lease *find_permit_owner(const struct redlock__waiter *waiter,
-                                                      const struct redlock__key *semaphore,
-                                                      uint32_t number)
-{
-    char name[REDLOCK__PERMIT_KEY_LEN];
-    size_t len = redlock__permit_key(name, semaphore->bytes, semaphore->len, number);
-    const struct redlock__key *key = redlock__key_find(&waiter->leases->keys, name, len);
-
-    return key != NULL ? key->owner : NULL;
-}
-
 /* Choose a permit that no other local lease is using: a candidate, or any permit if the client is
  * not waiting. Return false if there is none. Clients that choose at random rarely split a vote. */
 static bool choose_permit(struct redlock__waiter *waiter, const struct redlock__lease *lease)
@@ -481,11 +507,13 @@ static bool choose_permit(struct redlock__waiter *waiter, const struct redlock__
     for (uint32_t i = 0; i < lease->permits; i++) {
         const struct redlock__permits *choice =
             redlock__permits_is_empty(&wait->unused) ? &wait->candidates : &wait->unused;
+        const struct redlock__key *permit;
 
         wait->chosen = (start + i) % lease->permits + 1;
         if (wait->state != WAIT_IDLE && !redlock__permits_has(choice, wait->chosen))
             continue;
-        if (find_permit_owner(waiter, lease->key, wait->chosen) == NULL)
+        permit = find_permit(waiter, lease->key, wait->chosen);
+        if (permit == NULL || permit->owner == NULL)
             return true;
     }
     return false;
@@ -503,9 +531,9 @@ static bool drop_candidates(struct redlock__waiter *waiter, const struct redlock
     uint32_t number;
 
     while ((number = redlock__permits_take(&rest)) != 0) {
-        const struct redlock__lease *owner = find_permit_owner(waiter, head->key, number);
+        const struct redlock__key *permit = find_permit(waiter, head->key, number);
 
-        if (owner != NULL && !redlock__lease_has_deadline(owner)) {
+        if (permit != NULL && is_undecided(permit, head)) {
             redlock__lease_table_recheck_at(waiter->leases,
                                             redlock__after_ms(now_ns, PERMIT_POLL_MS));
             return false;
@@ -628,7 +656,9 @@ void redlock__waiter_end_attempt(struct redlock__waiter *waiter, struct redlock_
     struct redlock__wait *wait = redlock__queue_key(lease)->wait;
     uint32_t number = lease->attempt.permit;
 
-    record_failed_attempt(waiter, lease, now_ns);
+    record_failed_attempt(waiter, lease, lease->key, now_ns);
+    if (lease->semaphore != NULL)
+        record_failed_attempt(waiter, lease, lease->semaphore, now_ns);
     if (number == 0 || lease->state == REDLOCK__LEASE_ACQUIRING)
         return;
     assert(wait->attempts > 0 && wait->state != WAIT_IDLE);
@@ -787,6 +817,18 @@ void redlock__waiter_handle_release_reply(struct redlock__waiter *waiter,
 
 /* ---- Events ---- */
 
+/* Pass the result of a probe to the head of the queue. It is compared with the client's own
+ * attempts now, because the next reply may confirm the release of a key that it has seen. */
+static void finish_probe(struct redlock__waiter *waiter, struct redlock__key *key,
+                         enum redlock__command command)
+{
+    struct redlock__lease *head = redlock__queue_head(key);
+
+    if (head != NULL && command == REDLOCK__CMD_PROBE_PERMITS)
+        ignore_own_attempts(waiter, head, &key->wait->probe.absent);
+    redlock__lease_table_schedule(waiter->leases, head);
+}
+
 void redlock__waiter_handle_event(struct redlock__waiter *waiter, uint32_t node,
                                   const struct redlock__conn_event *event, int64_t now_ns)
 {
@@ -799,7 +841,7 @@ void redlock__waiter_handle_event(struct redlock__waiter *waiter, uint32_t node,
                   event->result == REDLOCK__RESULT_REPLY && event->reply.vote == REDLOCK_VOTE_FREE,
                   now_ns);
     else if (redlock__probe_handle_event(&key->wait->probe, node, event, now_ns))
-        redlock__lease_table_schedule(waiter->leases, redlock__queue_head(key));
+        finish_probe(waiter, key, event->tag.command);
     if (event->result != REDLOCK__RESULT_TIMEOUT)
         redlock__key_unref(&waiter->leases->keys, key);
 }

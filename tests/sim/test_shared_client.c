@@ -237,6 +237,30 @@ START_TEST(test_call_without_a_wait_does_not_take_the_turn_of_another_client)
 }
 END_TEST
 
+START_TEST(test_unacknowledged_attempts_do_not_make_a_lock_busy)
+{
+    struct sim *sim = create_client(1, 2 + _i % 2);
+
+    sim->servers[0].replicas = 0;
+    ck_assert_int_eq(count_results(sim, _i < 2 ? 0 : 50, 700 * SIM_US, REDLOCK_NO_QUORUM), THREADS);
+    sim_run(sim, SIM_S);
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_calls_for_a_distant_held_lock_do_not_attempt_in_turn)
+{
+    struct sim *sim = create_client(1, _i);
+
+    occupy(sim, 0, 0);
+    ck_assert_int_eq(sim_wait(sim, start(sim, 0)), REDLOCK_BUSY);
+    sim_latency(sim, 0, 0, 100 * SIM_MS, 110 * SIM_MS);
+    ck_assert_int_eq(count_results(sim, 0, 20 * SIM_MS, REDLOCK_BUSY), THREADS);
+    ck_assert_uint_lt(sim_stats(sim, 0).attempts, THREADS / 2);
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("shared client");
@@ -255,5 +279,7 @@ int main(void)
     tcase_add_loop_test(t, test_attempt_does_not_overtake_the_release_of_a_failed_one, 0, 4);
     tcase_add_test(t, test_waiter_regains_its_place_after_an_outage);
     tcase_add_test(t, test_call_without_a_wait_does_not_take_the_turn_of_another_client);
+    tcase_add_loop_test(t, test_unacknowledged_attempts_do_not_make_a_lock_busy, 0, 4);
+    tcase_add_loop_test(t, test_calls_for_a_distant_held_lock_do_not_attempt_in_turn, 0, 4);
     return test_run_suite(suite);
 }
