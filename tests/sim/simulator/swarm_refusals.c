@@ -35,6 +35,7 @@ struct swarm_contention {
     uint32_t failed_nodes;
     int64_t settled_ns;                 /* calls that begin earlier are not judged */
     int64_t held_ns[SWARM_MAX_CLIENTS]; /* when each client was last seen to hold the lock */
+    int64_t lost_ns[SWARM_MAX_CLIENTS]; /* the same for a provisional lock that it has lost */
 };
 
 static bool has_quorum(const struct swarm *swarm)
@@ -82,7 +83,9 @@ static void judge_call(struct swarm *swarm, const struct thread *thread)
     (void)sim_explain_acquire(swarm->sim, lock, &error);
     if (has_quorum(swarm)) {
         is_wrong = error.cause != REDLOCK_OK && error.cause != REDLOCK_BUSY;
-        is_excused = is_wait_too_short(swarm, thread);
+        /* The keys of a lost provisional lock are leftovers, and no owner's. */
+        is_excused = is_wait_too_short(swarm, thread) ||
+                     swarm->contention->lost_ns[lock->client] >= thread->start_ns;
     } else {
         is_wrong = error.cause == REDLOCK_BUSY;
         is_excused = swarm->contention->held_ns[lock->client] >= thread->start_ns;
@@ -114,6 +117,8 @@ static void step_threads(struct swarm *swarm)
     for (struct thread *thread = threads; thread < threads + THREADS; thread++)
         if (thread->lock != NULL && sim_held(sim, thread->lock))
             contention->held_ns[thread->lock->client] = sim->now_ns;
+        else if (thread->lock != NULL && thread->lock->acquired && contention->config.provisional)
+            contention->lost_ns[thread->lock->client] = sim->now_ns;
     for (struct thread *thread = threads; thread < threads + THREADS; thread++) {
         if (thread->lock == NULL || thread->lock->running)
             continue;
@@ -212,7 +217,9 @@ static void draw_contention(struct swarm *swarm)
     struct sim *sim = swarm->sim;
     int64_t far_ns = sim->config.latency_max_ns;
 
-    *config = sim_lock_config(redlock__min(swarm->max_ttl_ms, TTL_MS));
+    *config = sim_lock_config(TTL_MS);
+    if (swarm->mode != SWARM_STANDARD)
+        config->ttl_ms = redlock__min(swarm->max_ttl_ms, TTL_MS);
     config->permits = swarm_chance(swarm, 25) ? 1 + swarm_pick(swarm, 2) : 0;
     config->provisional = config->permits == 0 && swarm_chance(swarm, 15);
     config->fence = swarm_chance(swarm, swarm->fence_percent);
