@@ -215,7 +215,9 @@ static void report_termination(struct supervisor *supervisor, const char *action
     else if (redlock_loss(supervisor->locks[i], &loss) != REDLOCK_OK)
         print_message(args, "%s the command: %s", action, loss.message);
     else if (deadline_ns == supervisor->hold_until_ns)
-        print_message(args, "%s the command: %s reached --max-hold, less the grace period of %s",
+        print_message(args,
+                      "%s the command: %s reached --max-hold, less the grace period of %s; "
+                      "raise --max-hold if the command needs longer",
                       action, key, duration_text(args->grace_ms, grace));
     else
         print_message(args, "%s the command: the lock %s was not renewed in time%s%s%s", action,
