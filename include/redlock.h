@@ -360,7 +360,7 @@ typedef struct redlock_node_result {
 struct redlock_error {
     /** The result of the call. */
     int code;
-    /** After REDLOCK_TIMED_OUT, the result of the last attempt. Otherwise equal to `code`. */
+    /** After REDLOCK_TIMED_OUT, the last reason for the wait. Otherwise equal to `code`. */
     int cause;
     /** After redlock_acquire_all(), the index of the key that `message` names. Otherwise 0. */
     size_t key_index;

@@ -63,7 +63,7 @@ class error : public std::runtime_error
         return code_;
     }
 
-    /** After REDLOCK_TIMED_OUT, get the result of the last attempt. Otherwise get code(). */
+    /** After REDLOCK_TIMED_OUT, get the last reason for the wait. Otherwise get code(). */
     int cause() const noexcept
     {
         return cause_;
