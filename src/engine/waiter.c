@@ -650,6 +650,15 @@ bool redlock__waiter_begin_attempt(struct redlock__waiter *waiter, struct redloc
     return true;
 }
 
+/* Return true if no other permit than the one that the lease has attempted may be free. */
+static bool was_last_chance(const struct redlock__lease *lease)
+{
+    const struct redlock__wait *wait = lease->semaphore->wait;
+
+    return lease->permits == 1 || (lease->attempt.permit != 0 && wait->attempts == 1 &&
+                                   redlock__permits_is_empty(&wait->candidates));
+}
+
 void redlock__waiter_end_attempt(struct redlock__waiter *waiter, struct redlock__lease *lease,
                                  int64_t now_ns)
 {
@@ -657,7 +666,8 @@ void redlock__waiter_end_attempt(struct redlock__waiter *waiter, struct redlock_
     uint32_t number = lease->attempt.permit;
 
     record_failed_attempt(waiter, lease, lease->key, now_ns);
-    if (lease->semaphore != NULL)
+    if (lease->semaphore != NULL &&
+        (!redlock__lease_met_other_owner(lease) || was_last_chance(lease)))
         record_failed_attempt(waiter, lease, lease->semaphore, now_ns);
     if (number == 0 || lease->state == REDLOCK__LEASE_ACQUIRING)
         return;

@@ -261,6 +261,21 @@ START_TEST(test_calls_for_a_distant_held_lock_do_not_attempt_in_turn)
 }
 END_TEST
 
+START_TEST(test_one_held_permit_does_not_hide_an_outage)
+{
+    struct sim *sim = create_client(1, 3);
+
+    permits = 3;
+    occupy(sim, 0, 0);
+    sim->servers[0].replicas = 0;
+    sim_latency(sim, 0, 0, 20 * SIM_MS, 20 * SIM_MS);
+    /* A wait still ends with a refusal that comes in its last 10 ms. */
+    ck_assert_int_ge(count_results(sim, 500, 150 * SIM_MS, REDLOCK_NO_QUORUM), THREADS - 1);
+    sim_run(sim, SIM_S);
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("shared client");
@@ -281,5 +296,6 @@ int main(void)
     tcase_add_test(t, test_call_without_a_wait_does_not_take_the_turn_of_another_client);
     tcase_add_loop_test(t, test_unacknowledged_attempts_do_not_make_a_lock_busy, 0, 4);
     tcase_add_loop_test(t, test_calls_for_a_distant_held_lock_do_not_attempt_in_turn, 0, 4);
+    tcase_add_test(t, test_one_held_permit_does_not_hide_an_outage);
     return test_run_suite(suite);
 }
