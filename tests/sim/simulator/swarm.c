@@ -30,6 +30,14 @@ bool swarm_chance(struct swarm *swarm, uint32_t percent)
     return sim_chance(&swarm->random, percent);
 }
 
+bool swarm_allows_scripts(const struct sim *sim)
+{
+    for (uint32_t i = 0; i < sim->server_count; i++)
+        if ((sim->servers[i].forbidden & REDLOCK__CAN_EVAL) != 0)
+            return false;
+    return true;
+}
+
 /* ---- setup -------------------------------------------------------------- */
 
 /* Draw the mode and the size and speed of the workload. */

@@ -33,9 +33,9 @@ struct swarm_contention {
     const char *key;
     int64_t round_trip_ns;
     uint32_t failed_nodes;
-    int64_t settled_ns;                 /* calls that begin earlier are not judged */
-    int64_t held_ns[SWARM_MAX_CLIENTS]; /* when each client was last seen to hold the lock */
-    int64_t lost_ns[SWARM_MAX_CLIENTS]; /* the same for a provisional lock that it has lost */
+    int64_t settled_ns;                     /* calls that begin earlier are not judged */
+    int64_t held_ns[SWARM_MAX_CLIENTS];     /* when each client was last seen to hold the lock */
+    int64_t leftover_ns[SWARM_MAX_CLIENTS]; /* or to have one that it will release late */
 };
 
 static bool has_quorum(const struct swarm *swarm)
@@ -64,8 +64,8 @@ static bool is_wait_too_short(const struct swarm *swarm, const struct thread *th
         needed_ns += CONNECT_ROUND_TRIPS * contention->round_trip_ns;
     if (thread->may_ask_hung_node) /* A close vote needs its reply or its timeout. */
         needed_ns += sim_client_duration_ns(sim, sim_node_timeout_ms(sim, TTL_MS));
-    /* A client gives up a failed server, but keeps asking a cluster for its map and its vote. */
-    if (sim->config.topology.shards != 0 && redlock__has_node(contention->failed_nodes, 0))
+    /* A client gives up a failed server, but keeps asking a cluster or the Sentinels. */
+    if (sim_has_hosts(sim) && redlock__has_node(contention->failed_nodes, 0))
         needed_ns += sim_client_duration_ns(sim, sim->config.connect_timeout_ms +
                                                      sim_node_timeout_ms(sim, TTL_MS));
     return thread->wait_ms > 0 && thread->wait_ms * SIM_MS < needed_ns;
@@ -83,9 +83,8 @@ static void judge_call(struct swarm *swarm, const struct thread *thread)
     (void)sim_explain_acquire(swarm->sim, lock, &error);
     if (has_quorum(swarm)) {
         is_wrong = error.cause != REDLOCK_OK && error.cause != REDLOCK_BUSY;
-        /* The keys of a lost provisional lock are leftovers, and no owner's. */
         is_excused = is_wait_too_short(swarm, thread) ||
-                     swarm->contention->lost_ns[lock->client] >= thread->start_ns;
+                     swarm->contention->leftover_ns[lock->client] >= thread->start_ns;
     } else {
         is_wrong = error.cause == REDLOCK_BUSY;
         is_excused = swarm->contention->held_ns[lock->client] >= thread->start_ns;
@@ -107,6 +106,19 @@ static void free_lock(struct swarm *swarm, struct thread *thread)
     thread->lock = NULL;
 }
 
+static void record_owner(struct swarm *swarm, const struct sim_lock *lock)
+{
+    struct sim *sim = swarm->sim;
+    bool held = sim_held(sim, lock);
+
+    if (held)
+        swarm->contention->held_ns[lock->client] = sim->now_ns;
+    /* The next attempt overtakes the release of a lost lock, and one whose script is refused. The
+     * keys of a provisional lock are no owner's, so a wait that ends then reports them as such. */
+    if (swarm->contention->config.provisional && (!held || !swarm_allows_scripts(sim)))
+        swarm->contention->leftover_ns[lock->client] = sim->now_ns;
+}
+
 /* Judge the calls that have ended, and free the locks whose work is done. */
 static void step_threads(struct swarm *swarm)
 {
@@ -115,10 +127,8 @@ static void step_threads(struct swarm *swarm)
     struct sim *sim = swarm->sim;
 
     for (struct thread *thread = threads; thread < threads + THREADS; thread++)
-        if (thread->lock != NULL && sim_held(sim, thread->lock))
-            contention->held_ns[thread->lock->client] = sim->now_ns;
-        else if (thread->lock != NULL && thread->lock->acquired && contention->config.provisional)
-            contention->lost_ns[thread->lock->client] = sim->now_ns;
+        if (thread->lock != NULL && thread->lock->acquired)
+            record_owner(swarm, thread->lock);
     for (struct thread *thread = threads; thread < threads + THREADS; thread++) {
         if (thread->lock == NULL || thread->lock->running)
             continue;
