@@ -597,6 +597,19 @@ START_TEST(limit_passes_only_if_the_probes_can_resolve_it)
 }
 END_TEST
 
+START_TEST(each_fault_between_two_probes_may_hide_an_outage)
+{
+    begin_held();
+    for (int i = 0; i < 3; i++) {
+        phase("fault", 100 * i + 10);
+        phase("after", 100 * i + 90);
+    }
+    add_probes("++++");
+    record("expect", 0, "'metric':'probe.availability','phase':'','op':'ge','value':0.99");
+    finish_with(VERDICT_INCONCLUSIVE, "probe_interval");
+}
+END_TEST
+
 START_TEST(unresolved_limit_does_not_hide_a_failure)
 {
     begin_held();
@@ -809,6 +822,7 @@ int main(void)
         tests, reads_over_half_the_node_timeout_excuse_only_their_share_of_an_outage, 0, 3);
     tcase_add_loop_test(tests, limit_passes_only_if_the_probes_can_resolve_it, 0,
                         sizeof probed_limits / sizeof probed_limits[0]);
+    tcase_add_test(tests, each_fault_between_two_probes_may_hide_an_outage);
     tcase_add_test(tests, unresolved_limit_does_not_hide_a_failure);
     tcase_add_test(tests, probe_that_outlasts_a_fault_is_not_a_success_during_it);
     tcase_add_loop_test(tests, probes_missed_during_a_stall_are_not_counted, 0, 2);

@@ -114,6 +114,22 @@ static int64_t find_probe_interval_ns(const struct model *model)
     return model->end_ns - model->begin_ns;
 }
 
+/* Return the total length of the phases that fell between two probes. "" selects any name. */
+static int64_t sum_unprobed_ns(const struct model *model, const char *name)
+{
+    int64_t total_ns = 0;
+
+    TABLE_FOREACH (phase, model->phases) {
+        bool probed = false;
+
+        TABLE_FOREACH (probe, model->probes)
+            probed |= probe->begin_ns >= phase->begin_ns && probe->begin_ns < phase->end_ns;
+        if (!probed && (name[0] == '\0' || phase->name == name))
+            total_ns += MIN(phase->end_ns - phase->begin_ns, find_probe_interval_ns(model));
+    }
+    return total_ns;
+}
+
 double find_probe_resolution(const struct model *model, const char *metric, const char *phase)
 {
     double interval_ms = to_ms(find_probe_interval_ns(model));
@@ -121,7 +137,8 @@ double find_probe_resolution(const struct model *model, const char *metric, cons
     if (strcmp(metric, "probe.outage_ms") == 0)
         return interval_ms;
     if (strcmp(metric, "probe.availability") == 0)
-        return MIN(1, interval_ms / 1000 / phase_seconds(model, phase));
+        return MIN(1, MAX(interval_ms, to_ms(sum_unprobed_ns(model, phase))) / 1000 /
+                          phase_seconds(model, phase));
     return 0;
 }
 
