@@ -763,8 +763,9 @@ struct redlock_lock_options {
 
     /**
      * Makes the key the name of a semaphore with this many permits, up to REDLOCK_MAX_PERMITS, and
-     * acquires any free one. REDLOCK_BUSY then means that none was free. Without a wait, the call
-     * usually takes up to three round trips, and at most as long as `permits` + 2 acquires.
+     * acquires any free one. REDLOCK_BUSY then means that none was free, or that the free ones went
+     * to earlier waiters. Without a wait, the call usually takes up to three round trips, and at
+     * most as long as `permits` + 2 acquires.
      *
      * A permit is an ordinary lock whose key, such as `export:{permit}:2`, redlock_key() returns.
      * Only the fencing tokens of the same permit are comparable. The prefixed name must not have

@@ -669,6 +669,9 @@ void redlock__waiter_end_attempt(struct redlock__waiter *waiter, struct redlock_
     if (lease->semaphore != NULL &&
         (!redlock__lease_met_other_owner(lease) || was_last_chance(lease)))
         record_failed_attempt(waiter, lease, lease->semaphore, now_ns);
+    /* A permit that has just been granted is busy for the acquires behind this one. */
+    if (lease->semaphore != NULL && lease->was_held && lease->waiting)
+        lease->semaphore->busy_ns = now_ns;
     if (number == 0 || lease->state == REDLOCK__LEASE_ACQUIRING)
         return;
     assert(wait->attempts > 0 && wait->state != WAIT_IDLE);

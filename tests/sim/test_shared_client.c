@@ -276,6 +276,21 @@ START_TEST(test_one_held_permit_does_not_hide_an_outage)
 }
 END_TEST
 
+START_TEST(test_wait_is_busy_if_the_free_permits_go_to_the_threads_ahead)
+{
+    struct sim *sim = create_client(1, 3);
+    struct sim_lock *owners[THREADS], *last;
+
+    permits = THREADS;
+    for (int i = 0; i < THREADS; i++)
+        owners[i] = start(sim, REDLOCK_WAIT_FOREVER);
+    last = start(sim, 8);
+    ck_assert_int_eq(sim_wait(sim, last), REDLOCK_BUSY);
+    ck_assert(sim_held(sim, owners[0]) && owners[THREADS - 1]->running);
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("shared client");
@@ -297,5 +312,6 @@ int main(void)
     tcase_add_loop_test(t, test_unacknowledged_attempts_do_not_make_a_lock_busy, 0, 4);
     tcase_add_loop_test(t, test_calls_for_a_distant_held_lock_do_not_attempt_in_turn, 0, 4);
     tcase_add_test(t, test_one_held_permit_does_not_hide_an_outage);
+    tcase_add_test(t, test_wait_is_busy_if_the_free_permits_go_to_the_threads_ahead);
     return test_run_suite(suite);
 }
