@@ -659,6 +659,16 @@ static bool was_last_chance(const struct redlock__lease *lease)
                                    redlock__permits_is_empty(&wait->candidates));
 }
 
+/* A permit that has just been granted makes the semaphore busy only if acquires await their turn.
+ * One that has had its turn, and is attempting or has met an outage, was not kept from a permit. */
+static void record_granted_permit(struct redlock__key *semaphore, int64_t now_ns)
+{
+    const struct redlock__lease *head = redlock__queue_head(semaphore);
+
+    if (head != NULL && !redlock__lease_has_outage(head))
+        semaphore->busy_ns = now_ns;
+}
+
 void redlock__waiter_end_attempt(struct redlock__waiter *waiter, struct redlock__lease *lease,
                                  int64_t now_ns)
 {
@@ -669,9 +679,8 @@ void redlock__waiter_end_attempt(struct redlock__waiter *waiter, struct redlock_
     if (lease->semaphore != NULL &&
         (!redlock__lease_met_other_owner(lease) || was_last_chance(lease)))
         record_failed_attempt(waiter, lease, lease->semaphore, now_ns);
-    /* A permit that has just been granted is busy for the acquires behind this one. */
     if (lease->semaphore != NULL && lease->was_held && lease->waiting)
-        lease->semaphore->busy_ns = now_ns;
+        record_granted_permit(lease->semaphore, now_ns);
     if (number == 0 || lease->state == REDLOCK__LEASE_ACQUIRING)
         return;
     assert(wait->attempts > 0 && wait->state != WAIT_IDLE);

@@ -291,6 +291,23 @@ START_TEST(test_wait_is_busy_if_the_free_permits_go_to_the_threads_ahead)
 }
 END_TEST
 
+START_TEST(test_permit_of_another_thread_does_not_hide_an_outage)
+{
+    struct sim *sim = create_client(1, 3);
+    struct sim_lock *stalled;
+
+    permits = THREADS;
+    sim_trigger(sim, 0, 0, SIM_WAIT, 1, SIM_DELAY_REPLY);
+    stalled = start(sim, 50);
+    sim_run(sim, 20 * SIM_MS);
+    ck_assert_int_eq(sim_wait(sim, start(sim, 50)), REDLOCK_OK);
+    ck_assert_int_eq(sim_wait(sim, stalled), REDLOCK_NO_QUORUM);
+    sim_deliver(sim, 0, 0);
+    sim_run(sim, SIM_S);
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("shared client");
@@ -313,5 +330,6 @@ int main(void)
     tcase_add_loop_test(t, test_calls_for_a_distant_held_lock_do_not_attempt_in_turn, 0, 4);
     tcase_add_test(t, test_one_held_permit_does_not_hide_an_outage);
     tcase_add_test(t, test_wait_is_busy_if_the_free_permits_go_to_the_threads_ahead);
+    tcase_add_test(t, test_permit_of_another_thread_does_not_hide_an_outage);
     return test_run_suite(suite);
 }
