@@ -29,6 +29,7 @@ enum {
     PAUSE_DIVISOR = 4,    /* such a pause lasts this fraction of the shortest delay */
     MAX_POPS = 16,        /* wake-ups that the waiters for a semaphore can take in one round trip */
     PERMIT_POLL_MS = 2,   /* between checks of a permit that another local lease is acquiring */
+    HANDOVER_ROUNDS = 3,  /* a release, an attempt and the commit of its fencing token */
     JITTER_STEPS = 1024
 };
 
@@ -132,6 +133,13 @@ static void record_busy(struct redlock__waiter *waiter, struct redlock__key *key
     }
 }
 
+/* Return true if the lease's attempt has failed, and it has not given up its key's turn yet. */
+static bool has_just_failed(const struct redlock__lease *lease)
+{
+    return lease->key->owner == lease && lease->state != REDLOCK__LEASE_ACQUIRING &&
+           !lease->was_held;
+}
+
 /* If the lease's attempt has just failed, record that in `key`. An outage voids what was known,
  * but ends no other acquire, which may have more time to connect or other options. An attempt that
  * was cancelled or timed out shows no outage. */
@@ -139,7 +147,7 @@ static void record_failed_attempt(struct redlock__waiter *waiter,
                                   const struct redlock__lease *lease, struct redlock__key *key,
                                   int64_t now_ns)
 {
-    if (lease->key->owner != lease || lease->state == REDLOCK__LEASE_ACQUIRING || lease->was_held)
+    if (!has_just_failed(lease))
         return;
     if (redlock__lease_met_other_owner(lease))
         record_busy(waiter, key, now_ns);
@@ -669,6 +677,28 @@ static void record_granted_permit(struct redlock__key *semaphore, int64_t now_ns
         semaphore->busy_ns = now_ns;
 }
 
+/* After the end of a wait has cut off an attempt, give the turn to the first acquire that has time
+ * for one. When calls arrive faster than they are served, the oldest is always about to time out,
+ * so in strict order no attempt would ever finish. */
+static void promote_waiter_with_time(const struct redlock__waiter *waiter, struct redlock__key *key,
+                                     int64_t now_ns)
+{
+    for (struct redlock__link *at = key->queue.first; at != NULL;
+         at = redlock__list_next(&key->queue, at)) {
+        struct redlock__lease *lease = REDLOCK__CONTAINER(at, struct redlock__lease, queue_link);
+        int64_t round_ns =
+            redlock__pool_node_deadline(waiter->pool, lease->ttl_ms, now_ns) - now_ns;
+        int64_t left_ns = lease->backoff.wait_until_ns - now_ns;
+
+        /* A wait can be shorter than the node timeout, so half of it counts as enough too. */
+        if (left_ns >= HANDOVER_ROUNDS * round_ns || left_ns >= now_ns - lease->timed_since_ns) {
+            redlock__queue_leave(lease);
+            redlock__queue_join(lease, true);
+            return;
+        }
+    }
+}
+
 void redlock__waiter_end_attempt(struct redlock__waiter *waiter, struct redlock__lease *lease,
                                  int64_t now_ns)
 {
@@ -681,6 +711,8 @@ void redlock__waiter_end_attempt(struct redlock__waiter *waiter, struct redlock_
         record_failed_attempt(waiter, lease, lease->semaphore, now_ns);
     if (lease->semaphore != NULL && lease->was_held && lease->waiting)
         record_granted_permit(lease->semaphore, now_ns);
+    if (has_just_failed(lease) && now_ns >= lease->backoff.wait_until_ns)
+        promote_waiter_with_time(waiter, redlock__queue_key(lease), now_ns);
     if (number == 0 || lease->state == REDLOCK__LEASE_ACQUIRING)
         return;
     assert(wait->attempts > 0 && wait->state != WAIT_IDLE);

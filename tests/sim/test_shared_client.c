@@ -308,6 +308,34 @@ START_TEST(test_permit_of_another_thread_does_not_hide_an_outage)
 }
 END_TEST
 
+/* Several calls arrive in each round trip, so the oldest one never has time for an attempt. */
+START_TEST(test_overloaded_lock_keeps_changing_hands)
+{
+    struct sim *sim = create_client(1, _i);
+    struct sim_lock *locks[3 * THREADS] = {0};
+    int granted = 0;
+
+    sim_latency(sim, 0, 0, 5 * SIM_MS, 5 * SIM_MS);
+    for (int call = 0; call < 500; call++) {
+        locks[call % (3 * THREADS)] = start(sim, 170);
+        sim_run(sim, 3 * SIM_MS);
+        for (int i = 0; i < 3 * THREADS; i++) {
+            if (locks[i] == NULL || locks[i]->running)
+                continue;
+            if (locks[i]->result == REDLOCK_OK)
+                granted++;
+            else
+                ck_assert_int_eq(locks[i]->result, REDLOCK_BUSY);
+            sim_free_lock(sim, locks[i], false);
+            locks[i] = NULL;
+        }
+    }
+    ck_assert_int_ge(granted, 30); /* one in five round trips */
+    sim_run(sim, SIM_S);
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("shared client");
@@ -331,5 +359,6 @@ int main(void)
     tcase_add_test(t, test_one_held_permit_does_not_hide_an_outage);
     tcase_add_test(t, test_wait_is_busy_if_the_free_permits_go_to_the_threads_ahead);
     tcase_add_test(t, test_permit_of_another_thread_does_not_hide_an_outage);
+    tcase_add_loop_test(t, test_overloaded_lock_keeps_changing_hands, 0, 4);
     return test_run_suite(suite);
 }
