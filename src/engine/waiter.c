@@ -151,7 +151,8 @@ static void record_failed_attempt(struct redlock__waiter *waiter,
         return;
     if (redlock__lease_met_other_owner(lease))
         record_busy(waiter, key, now_ns);
-    else if (lease->round.verdict != REDLOCK__ROUND_OPEN && now_ns < lease->backoff.wait_until_ns)
+    else if (redlock__lease_has_outage(lease) && lease->round.verdict != REDLOCK__ROUND_OPEN &&
+             now_ns < lease->backoff.wait_until_ns)
         key->busy_ns = key->ask_by_ns = 0;
 }
 

@@ -336,6 +336,28 @@ START_TEST(test_overloaded_lock_keeps_changing_hands)
 }
 END_TEST
 
+/* Node 0 keeps the key of the first attempt, so its refusals prove nothing. */
+START_TEST(test_refusal_that_proves_no_owner_is_not_an_outage)
+{
+    struct sim *sim = create_client(3, 0);
+    struct sim_lock *lock;
+
+    sim_run(sim, 100 * SIM_MS);
+    occupy(sim, 1, 0);
+    occupy(sim, 2, 0);
+    sim_set_error(sim, 0, SIM_RELEASE, "BUSY Redis is busy running a script");
+    sim_latency(sim, 0, 0, 2 * SIM_MS, 2 * SIM_MS);
+    (void)start(sim, 200);
+    lock = start(sim, 100);
+    sim_run(sim, 5 * SIM_MS);
+    sim_latency(sim, 0, 1, 4 * SIM_MS, 4 * SIM_MS);
+    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_BUSY);
+    sim_set_error(sim, 0, SIM_RELEASE, NULL);
+    sim_run(sim, SIM_S);
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("shared client");
@@ -360,5 +382,6 @@ int main(void)
     tcase_add_test(t, test_wait_is_busy_if_the_free_permits_go_to_the_threads_ahead);
     tcase_add_test(t, test_permit_of_another_thread_does_not_hide_an_outage);
     tcase_add_loop_test(t, test_overloaded_lock_keeps_changing_hands, 0, 4);
+    tcase_add_test(t, test_refusal_that_proves_no_owner_is_not_an_outage);
     return test_run_suite(suite);
 }
