@@ -293,11 +293,12 @@ static const struct redlock__key *find_permit(const struct redlock__waiter *wait
     return redlock__key_find(&waiter->leases->keys, name, len);
 }
 
-/* Return true if `head` needs the result of another local lease's attempt on `permit`. */
+/* Return true if `head` needs the result of another local lease's attempt on `permit`. An owner
+ * that was seen earlier does not count after a poll without a quorum. */
 static bool is_undecided(const struct redlock__key *permit, const struct redlock__lease *head)
 {
     return permit->owner != NULL && !redlock__lease_has_deadline(permit->owner) &&
-           !was_busy_during(permit, head);
+           (!was_busy_during(permit, head) || head->key->wait->probe.missing > 0);
 }
 
 /* Count the permits as absent whose keys may belong to the client's own attempts. While a replica

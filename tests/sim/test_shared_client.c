@@ -358,6 +358,42 @@ START_TEST(test_refusal_that_proves_no_owner_is_not_an_outage)
 }
 END_TEST
 
+/* The calls that began before the outage have seen an owner, but must not pass that on. */
+START_TEST(test_owner_from_before_an_outage_does_not_make_later_calls_busy)
+{
+    static const int64_t waits_ms[] = {0, 100, 300, 1000};
+
+    for (int64_t hang_ms = 100; hang_ms < 600; hang_ms += 7) {
+        struct sim *sim = create_client(3, _i);
+        struct sim_lock *locks[8] = {0};
+        bool is_late[8] = {0};
+
+        for (uint32_t node = 0; node < 3; node++)
+            occupy(sim, node, 0);
+        sim_latency(sim, 0, 0, 2 * SIM_MS, 3 * SIM_MS);
+        sim_latency(sim, 0, 1, 12 * SIM_MS, 13 * SIM_MS);
+        for (int64_t ms = 0; ms < hang_ms + 1000; ms++) {
+            int64_t i = ms % 8;
+
+            if (ms == hang_ms) {
+                sim_pause_server(sim, 1);
+                sim_pause_server(sim, 2);
+            }
+            sim_run(sim, SIM_MS);
+            if (locks[i] != NULL && locks[i]->running)
+                continue;
+            if (is_late[i])
+                ck_assert_int_eq(locks[i]->result, REDLOCK_NO_QUORUM);
+            if (locks[i] != NULL)
+                sim_free_lock(sim, locks[i], false);
+            locks[i] = start(sim, waits_ms[i % 4]);
+            is_late[i] = ms > hang_ms + 15; /* No reply is still on its way. */
+        }
+        scenario_end(sim);
+    }
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("shared client");
@@ -383,5 +419,6 @@ int main(void)
     tcase_add_test(t, test_permit_of_another_thread_does_not_hide_an_outage);
     tcase_add_loop_test(t, test_overloaded_lock_keeps_changing_hands, 0, 4);
     tcase_add_test(t, test_refusal_that_proves_no_owner_is_not_an_outage);
+    tcase_add_loop_test(t, test_owner_from_before_an_outage_does_not_make_later_calls_busy, 0, 2);
     return test_run_suite(suite);
 }
