@@ -133,7 +133,7 @@ static void record_busy(struct redlock__waiter *waiter, struct redlock__key *key
     }
 }
 
-/* Return true if the lease's attempt has failed, and it has not given up its key's turn yet. */
+/* Return true if the lease's attempt has failed, and it is still the key's local owner. */
 static bool has_just_failed(const struct redlock__lease *lease)
 {
     return lease->key->owner == lease && lease->state != REDLOCK__LEASE_ACQUIRING &&
@@ -294,7 +294,7 @@ static const struct redlock__key *find_permit(const struct redlock__waiter *wait
 }
 
 /* Return true if `head` needs the result of another local lease's attempt on `permit`. An owner
- * that was seen earlier does not count after a poll without a quorum. */
+ * that was seen earlier does not count while the latest poll lacks a quorum of replies. */
 static bool is_undecided(const struct redlock__key *permit, const struct redlock__lease *head)
 {
     return permit->owner != NULL && !redlock__lease_has_deadline(permit->owner) &&
@@ -669,8 +669,8 @@ static bool was_last_chance(const struct redlock__lease *lease)
                                    redlock__permits_is_empty(&wait->candidates));
 }
 
-/* A permit that has just been granted makes the semaphore busy only if acquires await their turn.
- * One that has had its turn, and is attempting or has met an outage, was not kept from a permit. */
+/* After a grant, record the semaphore as busy if other acquires are queued for it. Do not if the
+ * first of them has met an outage, because "busy" would hide that error. */
 static void record_granted_permit(struct redlock__key *semaphore, int64_t now_ns)
 {
     const struct redlock__lease *head = redlock__queue_head(semaphore);
@@ -679,9 +679,9 @@ static void record_granted_permit(struct redlock__key *semaphore, int64_t now_ns
         semaphore->busy_ns = now_ns;
 }
 
-/* After the end of a wait has cut off an attempt, give the turn to the first acquire that has time
- * for one. When calls arrive faster than they are served, the oldest is always about to time out,
- * so in strict order no attempt would ever finish. */
+/* After the end of a wait has cut off an attempt, move the first acquire that has time for one to
+ * the head of the queue. When calls arrive faster than they are served, the oldest is always about
+ * to time out, so in strict order no attempt would ever finish. */
 static void promote_waiter_with_time(const struct redlock__waiter *waiter, struct redlock__key *key,
                                      int64_t now_ns)
 {
@@ -692,7 +692,7 @@ static void promote_waiter_with_time(const struct redlock__waiter *waiter, struc
             redlock__pool_node_deadline(waiter->pool, lease->ttl_ms, now_ns) - now_ns;
         int64_t left_ns = lease->backoff.wait_until_ns - now_ns;
 
-        /* A wait can be shorter than the node timeout, so half of it counts as enough too. */
+        /* A wait can be shorter than the node timeout, so half of the wait is enough too. */
         if (left_ns >= HANDOVER_ROUNDS * round_ns || left_ns >= now_ns - lease->timed_since_ns) {
             redlock__queue_leave(lease);
             redlock__queue_join(lease, true);
