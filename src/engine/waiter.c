@@ -93,6 +93,16 @@ static int64_t final_phase_ns(const struct redlock__lease *lease)
     return lease->backoff.wait_until_ns - 2 * redlock__ms_to_ns(lease->backoff.cap_ms);
 }
 
+/* Return the entry of one of a semaphore's permits, or NULL if the client does not use it. */
+static const struct redlock__key *find_permit(const struct redlock__waiter *waiter,
+                                              const struct redlock__key *semaphore, uint32_t number)
+{
+    char name[REDLOCK__PERMIT_KEY_LEN];
+    size_t len = redlock__permit_key(name, semaphore->bytes, semaphore->len, number);
+
+    return redlock__key_find(&waiter->leases->keys, name, len);
+}
+
 /* ---- Answers for the whole queue ---- */
 
 void redlock__waiter_request_answer(const struct redlock__waiter *waiter,
@@ -168,14 +178,30 @@ static bool was_busy_during(const struct redlock__key *key, const struct redlock
     return key->busy_ns != 0 && key->busy_ns >= acquire->timed_since_ns;
 }
 
-bool redlock__waiter_saw_owner(const struct redlock__lease *lease)
+/* Return true if the acquire is for a permit, and the client holds all that its limit allows. */
+static bool holds_every_permit(const struct redlock__waiter *waiter,
+                               const struct redlock__lease *acquire)
+{
+    const struct redlock__key *semaphore = redlock__queue_key(acquire);
+
+    for (uint32_t number = 1; number <= acquire->permits; number++) {
+        const struct redlock__key *permit = find_permit(waiter, semaphore, number);
+
+        if (permit == NULL || permit->owner == NULL || !redlock__lease_has_deadline(permit->owner))
+            return false;
+    }
+    return acquire->permits != 0;
+}
+
+bool redlock__waiter_saw_owner(const struct redlock__waiter *waiter,
+                               const struct redlock__lease *lease)
 {
     const struct redlock__key *key = redlock__queue_key(lease);
 
     /* A hung node can keep an attempt open long after a quorum has replied. */
     if (key->owner != NULL && !key->owner->was_held && redlock__lease_met_other_owner(key->owner))
         return true;
-    return was_busy_during(key, lease);
+    return was_busy_during(key, lease) || holds_every_permit(waiter, lease);
 }
 
 /* ---- When a waiter acts ---- */
@@ -282,16 +308,6 @@ static struct step next_step(const struct redlock__waiter *waiter,
 }
 
 /* ---- Permits that the client uses itself ---- */
-
-/* Return the entry of one of a semaphore's permits, or NULL if the client does not use it. */
-static const struct redlock__key *find_permit(const struct redlock__waiter *waiter,
-                                              const struct redlock__key *semaphore, uint32_t number)
-{
-    char name[REDLOCK__PERMIT_KEY_LEN];
-    size_t len = redlock__permit_key(name, semaphore->bytes, semaphore->len, number);
-
-    return redlock__key_find(&waiter->leases->keys, name, len);
-}
 
 /* Return true if `head` needs the result of another local lease's attempt on `permit`. An owner
  * that was seen earlier does not count while the latest poll lacks a quorum of replies. */

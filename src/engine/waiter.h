@@ -48,7 +48,8 @@ void redlock__waiter_check_local_owner(struct redlock__waiter *waiter, struct re
 
 /* Return true if the client has seen an owner of the key since the acquire began, and no outage
  * after that. Older evidence would hide an outage. */
-bool redlock__waiter_saw_owner(const struct redlock__lease *lease);
+bool redlock__waiter_saw_owner(const struct redlock__waiter *waiter,
+                               const struct redlock__lease *lease);
 
 /* ---- Acquires ---- */
 

@@ -276,6 +276,22 @@ START_TEST(test_one_held_permit_does_not_hide_an_outage)
 }
 END_TEST
 
+/* The waits end before the node timeout, so no poll has a result. */
+START_TEST(test_only_a_client_with_every_permit_is_busy_without_a_reply)
+{
+    struct sim *sim = create_client(1, 2 * _i + 1);
+
+    permits = 2;
+    for (uint32_t i = 0; i < permits; i++)
+        ck_assert_int_eq(sim_wait(sim, start(sim, 0)), REDLOCK_OK);
+    sim_pause_server(sim, 0);
+    ck_assert_int_eq(count_results(sim, 5, 10 * SIM_US, REDLOCK_BUSY), THREADS);
+    permits = 3;
+    ck_assert_int_eq(count_results(sim, 5, 10 * SIM_US, REDLOCK_NO_QUORUM), THREADS);
+    scenario_end(sim);
+}
+END_TEST
+
 START_TEST(test_wait_is_busy_if_the_free_permits_go_to_the_threads_ahead)
 {
     struct sim *sim = create_client(1, 3);
@@ -415,6 +431,7 @@ int main(void)
     tcase_add_loop_test(t, test_unacknowledged_attempts_do_not_make_a_lock_busy, 0, 4);
     tcase_add_loop_test(t, test_calls_for_a_distant_held_lock_do_not_attempt_in_turn, 0, 4);
     tcase_add_test(t, test_one_held_permit_does_not_hide_an_outage);
+    tcase_add_loop_test(t, test_only_a_client_with_every_permit_is_busy_without_a_reply, 0, 2);
     tcase_add_test(t, test_wait_is_busy_if_the_free_permits_go_to_the_threads_ahead);
     tcase_add_test(t, test_permit_of_another_thread_does_not_hide_an_outage);
     tcase_add_loop_test(t, test_overloaded_lock_keeps_changing_hands, 0, 4);
