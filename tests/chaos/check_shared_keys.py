@@ -57,7 +57,7 @@ class Libredlock:
                         "--connect-timeout=1m", f"--ttl={TTL_MS}ms", "--quiet", *options]
 
     def acquire(self):
-        wait = random.choice(["--wait=0", "--wait=300ms"])
+        wait = random.choice(["--wait=0", "--wait=1s"])
         self.job = start(self.stack, [*self.command, wait, KEY, "sh", "-c", "echo held; cat"], **PIPES)
         if self.job.stdout.readline() == "held\n":
             return True
