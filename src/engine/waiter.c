@@ -103,6 +103,12 @@ static const struct redlock__key *find_permit(const struct redlock__waiter *wait
     return redlock__key_find(&waiter->leases->keys, name, len);
 }
 
+/* Return true if the client holds `key`, which may be NULL. */
+static bool is_held_locally(const struct redlock__key *key)
+{
+    return key != NULL && key->owner != NULL && redlock__lease_has_deadline(key->owner);
+}
+
 /* ---- Answers for the whole queue ---- */
 
 void redlock__waiter_request_answer(const struct redlock__waiter *waiter,
@@ -169,7 +175,7 @@ static void record_failed_attempt(struct redlock__waiter *waiter,
 void redlock__waiter_check_local_owner(struct redlock__waiter *waiter, struct redlock__key *key,
                                        int64_t now_ns)
 {
-    if (key->owner != NULL && redlock__lease_has_deadline(key->owner))
+    if (is_held_locally(key))
         record_busy(waiter, key, now_ns);
 }
 
@@ -184,12 +190,9 @@ static bool holds_every_permit(const struct redlock__waiter *waiter,
 {
     const struct redlock__key *semaphore = redlock__queue_key(acquire);
 
-    for (uint32_t number = 1; number <= acquire->permits; number++) {
-        const struct redlock__key *permit = find_permit(waiter, semaphore, number);
-
-        if (permit == NULL || permit->owner == NULL || !redlock__lease_has_deadline(permit->owner))
+    for (uint32_t number = 1; number <= acquire->permits; number++)
+        if (!is_held_locally(find_permit(waiter, semaphore, number)))
             return false;
-    }
     return acquire->permits != 0;
 }
 
@@ -354,11 +357,14 @@ static void probe_turns(struct redlock__waiter *waiter, const struct redlock__le
                          redlock__listener_node(waiter->listeners, head->key), head, now_ns);
 }
 
-/* End a poll that found some locks absent. They become candidates, except for those that are being
- * handed over to other clients. `no_turn` has those without a turn key, or is NULL for all. */
-static void adopt_absent_locks(struct redlock__waiter *waiter, struct redlock__wait *wait,
+/* End a poll that found some locks absent. They become candidates, unless this client holds them
+ * or they are being handed over to other clients. `no_turn` has those without a turn key, or is
+ * NULL for all. */
+static void adopt_absent_locks(struct redlock__waiter *waiter, const struct redlock__lease *head,
                                const struct redlock__permits *no_turn, int64_t now_ns)
 {
+    struct redlock__wait *wait = head->key->wait;
+
     /* A wake-up can arrive before the release has reached the other nodes, so the woken client's
      * attempt may fail. The turn key is then its own, and must not keep it from trying again.
      * `own_turns` records this until the turn ends. After that, a turn key belongs to another
@@ -367,7 +373,8 @@ static void adopt_absent_locks(struct redlock__waiter *waiter, struct redlock__w
         wait->own_turns = (struct redlock__permits){0};
     wait->moving = false;
     for (uint32_t number = 1; number <= wait->probe.permits; number++) {
-        if (!redlock__permits_has(&wait->absent, number))
+        if (!redlock__permits_has(&wait->absent, number) ||
+            (head->permits != 0 && is_held_locally(find_permit(waiter, head->key, number))))
             continue;
         if (no_turn == NULL || redlock__permits_has(no_turn, number) ||
             redlock__permits_has(&wait->own_turns, number))
@@ -402,12 +409,12 @@ static void continue_poll(struct redlock__waiter *waiter, const struct redlock__
         if (redlock__permits_is_empty(&probe->absent))
             go_to_sleep(waiter, wait, probe->expiry_ns, now_ns);
         else if (!respects_turns)
-            adopt_absent_locks(waiter, wait, NULL, now_ns);
+            adopt_absent_locks(waiter, head, NULL, now_ns);
         else
             probe_turns(waiter, head, WAIT_CONFIRMING, now_ns);
     }
     if (wait->state == WAIT_CONFIRMING && probe->pending == 0)
-        adopt_absent_locks(waiter, wait, &probe->absent, now_ns);
+        adopt_absent_locks(waiter, head, &probe->absent, now_ns);
     if (answers_queue && wait->state == WAIT_SLEEPING &&
         redlock__permits_is_empty(&wait->candidates))
         record_busy(waiter, head->key, now_ns);
@@ -567,7 +574,8 @@ static bool drop_candidates(struct redlock__waiter *waiter, const struct redlock
         redlock__permits_remove(&wait->candidates, number);
         redlock__permits_remove(&wait->unused, number);
     }
-    if (redlock__permits_is_empty(&wait->candidates))
+    /* Without a quorum of replies, the poll has shown no owner of the other permits. */
+    if (wait->probe.missing == 0 && redlock__permits_is_empty(&wait->candidates))
         record_busy(waiter, head->key, now_ns);
     return true;
 }

@@ -47,7 +47,7 @@ void redlock__waiter_check_local_owner(struct redlock__waiter *waiter, struct re
                                        int64_t now_ns);
 
 /* Return true if the client has seen an owner of the key since the acquire began, and no outage
- * after that. Older evidence would hide an outage. */
+ * after that. Older evidence would hide an outage. Also return true if it holds every permit. */
 bool redlock__waiter_saw_owner(const struct redlock__waiter *waiter,
                                const struct redlock__lease *lease);
 

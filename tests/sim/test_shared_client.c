@@ -410,6 +410,73 @@ START_TEST(test_owner_from_before_an_outage_does_not_make_later_calls_busy)
 }
 END_TEST
 
+/* Keep `threads` calls with different waits running for three seconds, and expect only outages. */
+static void expect_outages(struct sim *sim, int threads)
+{
+    static const int64_t waits_ms[] = {300, 300, 0, 70, 1000, 20, 130};
+    struct sim_lock *locks[THREADS] = {0};
+
+    for (int ms = 0, calls = 0; ms < 3000; ms++) {
+        struct sim_lock **lock = &locks[ms % threads];
+
+        if (*lock != NULL && !(*lock)->running) {
+            ck_assert_int_eq((*lock)->result, REDLOCK_NO_QUORUM);
+            sim_free_lock(sim, *lock, false);
+            *lock = NULL;
+        }
+        if (*lock == NULL)
+            *lock = start(sim, waits_ms[calls++ % 7]);
+        sim_run(sim, SIM_MS);
+    }
+}
+
+START_TEST(test_own_permit_does_not_hide_an_outage_of_the_others)
+{
+    for (int threads = 1; threads <= THREADS; threads++) {
+        struct sim *sim = create_client(1, _i < 2 ? 1 : 3);
+
+        permits = 2 + (uint32_t)threads % 3;
+        ck_assert_int_eq(sim_wait(sim, start(sim, 0)), REDLOCK_OK);
+        if (_i == 4)
+            sim->servers[0].replicas = 0;
+        else if (_i % 2 == 0)
+            sim_pause_server(sim, 0);
+        else
+            sim_stop_server(sim, 0);
+        expect_outages(sim, threads);
+        sim_run(sim, 3 * SIM_S);
+        scenario_end(sim);
+    }
+}
+END_TEST
+
+/* Each poll fails before it is sent, and must not be repeated at once. */
+START_TEST(test_wait_ends_if_a_client_with_every_permit_has_no_connection)
+{
+    struct sim *sim = create_client(1, 1);
+
+    ck_assert_int_eq(sim_wait(sim, start(sim, 0)), REDLOCK_OK);
+    sim_stop_server(sim, 0);
+    ck_assert_int_eq(count_results(sim, 100, 10 * SIM_MS, REDLOCK_NO_QUORUM), THREADS);
+    scenario_end(sim);
+}
+END_TEST
+
+/* No poll gets a quorum of replies, so only the attempts can show the owners. */
+START_TEST(test_own_and_refused_permits_are_busy_without_mget)
+{
+    struct sim *sim = create_client(1, 1);
+
+    permits = 2;
+    occupy(sim, 0, 0);
+    ck_assert_int_eq(sim_wait(sim, start(sim, 0)), REDLOCK_OK);
+    sim_set_error(sim, 0, SIM_MGET, "NOPERM no permissions to run the 'mget' command");
+    ck_assert_int_eq(count_results(sim, 100, _i * 60 * SIM_MS, REDLOCK_BUSY), THREADS);
+    ck_assert_uint_le(sim_stats(sim, 0).attempts, 10 * THREADS);
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("shared client");
@@ -437,5 +504,8 @@ int main(void)
     tcase_add_loop_test(t, test_overloaded_lock_keeps_changing_hands, 0, 4);
     tcase_add_test(t, test_refusal_that_proves_no_owner_is_not_an_outage);
     tcase_add_loop_test(t, test_owner_from_before_an_outage_does_not_make_later_calls_busy, 0, 2);
+    tcase_add_loop_test(t, test_own_permit_does_not_hide_an_outage_of_the_others, 0, 5);
+    tcase_add_test(t, test_wait_ends_if_a_client_with_every_permit_has_no_connection);
+    tcase_add_loop_test(t, test_own_and_refused_permits_are_busy_without_mget, 0, 3);
     return test_run_suite(suite);
 }
