@@ -299,7 +299,7 @@ static struct step next_step(const struct redlock__waiter *waiter,
         if (wait->polled_ns < final_ns)
             poll_ns = redlock__min(poll_ns, final_ns);
     }
-    if (!wait->answers_queue)
+    if (!wait->answers_queue && wait->attempts == 0) /* Otherwise an answer is on its way. */
         poll_ns = redlock__min(poll_ns, ask_ns);
     if (lease->permits != 0 || poll_ns < final_ns)
         return (struct step){ACTION_POLL, poll_ns};

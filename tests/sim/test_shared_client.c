@@ -463,16 +463,25 @@ START_TEST(test_wait_ends_if_a_client_with_every_permit_has_no_connection)
 END_TEST
 
 /* No poll gets a quorum of replies, so only the attempts can show the owners. */
-START_TEST(test_own_and_refused_permits_are_busy_without_mget)
+START_TEST(test_full_semaphore_is_busy_after_few_attempts_without_mget)
 {
     struct sim *sim = create_client(1, 1);
 
-    permits = 2;
+    permits = 3;
     occupy(sim, 0, 0);
-    ck_assert_int_eq(sim_wait(sim, start(sim, 0)), REDLOCK_OK);
+    sim_set_other_owner(sim, 0, "s" REDLOCK_PERMIT_INFIX "2", 0);
+    if (_i == 0)
+        sim_set_other_owner(sim, 0, "s" REDLOCK_PERMIT_INFIX "3", 0);
+    else
+        ck_assert_int_eq(sim_wait(sim, start(sim, 0)), REDLOCK_OK);
+    sim_latency(sim, 0, 0, 50 * SIM_US, 50 * SIM_US);
     sim_set_error(sim, 0, SIM_MGET, "NOPERM no permissions to run the 'mget' command");
-    ck_assert_int_eq(count_results(sim, 100, _i * 60 * SIM_MS, REDLOCK_BUSY), THREADS);
-    ck_assert_uint_le(sim_stats(sim, 0).attempts, 10 * THREADS);
+    for (int64_t gap_ms = 1; gap_ms <= 128; gap_ms *= 2) {
+        uint64_t before = sim_stats(sim, 0).attempts;
+
+        ck_assert_int_eq(count_results(sim, 100, gap_ms * SIM_MS, REDLOCK_BUSY), THREADS);
+        ck_assert_uint_le(sim_stats(sim, 0).attempts - before, 7 * permits * THREADS);
+    }
     scenario_end(sim);
 }
 END_TEST
@@ -506,6 +515,6 @@ int main(void)
     tcase_add_loop_test(t, test_owner_from_before_an_outage_does_not_make_later_calls_busy, 0, 2);
     tcase_add_loop_test(t, test_own_permit_does_not_hide_an_outage_of_the_others, 0, 5);
     tcase_add_test(t, test_wait_ends_if_a_client_with_every_permit_has_no_connection);
-    tcase_add_loop_test(t, test_own_and_refused_permits_are_busy_without_mget, 0, 3);
+    tcase_add_loop_test(t, test_full_semaphore_is_busy_after_few_attempts_without_mget, 0, 2);
     return test_run_suite(suite);
 }
