@@ -111,6 +111,15 @@ void redlock__lease_table_schedule(struct redlock__lease_table *leases,
         redlock__list_append(&leases->work, &lease->work_link);
 }
 
+void redlock__lease_table_schedule_first(struct redlock__lease_table *leases,
+                                         struct redlock__lease *lease)
+{
+    if (lease == NULL)
+        return;
+    redlock__list_remove(&leases->work, &lease->work_link);
+    redlock__list_prepend(&leases->work, &lease->work_link);
+}
+
 struct redlock__lease *redlock__lease_table_next_runnable(struct redlock__lease_table *leases)
 {
     return REDLOCK__CONTAINER(redlock__list_pop(&leases->work), struct redlock__lease, work_link);

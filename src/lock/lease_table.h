@@ -66,6 +66,10 @@ void redlock__lease_table_set_timer(struct redlock__lease_table *leases,
 void redlock__lease_table_schedule(struct redlock__lease_table *leases,
                                    struct redlock__lease *lease);
 
+/* Queue a lease ahead of all others, unless it is NULL. */
+void redlock__lease_table_schedule_first(struct redlock__lease_table *leases,
+                                         struct redlock__lease *lease);
+
 /* Remove and return the first lease of the work list, or NULL if it is empty. */
 struct redlock__lease *redlock__lease_table_next_runnable(struct redlock__lease_table *leases);
 
