@@ -442,6 +442,23 @@ START_TEST(test_own_leftover_key_is_an_outage_and_not_another_owner)
 }
 END_TEST
 
+START_TEST(test_leftover_is_found_behind_an_older_claim)
+{
+    struct sim *sim = scenario_new(3, 1, 1);
+    struct sim_lock *lock = scenario_hold_all(sim, 300000);
+
+    sim_stop_server(sim, 2);
+    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
+    for (uint32_t i = 0; i < 2; i++)
+        sim_set_error(sim, i, SIM_RELEASE, "LOADING Redis is loading the dataset in memory");
+    sim_trigger(sim, 0, SIM_ALL, SIM_SET, 1, SIM_DROP_REPLY);
+    ck_assert_int_eq(sim_try(sim, 0, "k", 300000), REDLOCK_NO_QUORUM);
+    sim_run(sim, 3 * SIM_S);
+    ck_assert_int_eq(sim_try(sim, 0, "k", 300000), REDLOCK_NO_QUORUM);
+    sim_free(sim);
+}
+END_TEST
+
 /* The loop covers a minority that cannot release, and an only node whose release finds the owner.
  */
 START_TEST(test_lost_reply_does_not_hide_another_owner)
@@ -490,6 +507,7 @@ int main(void)
     tcase_add_test(t, test_failed_releases_back_off);
     tcase_add_loop_test(t, test_own_leftover_key_is_an_outage_and_not_another_owner, 0,
                         4 * DEPLOYMENTS);
+    tcase_add_test(t, test_leftover_is_found_behind_an_older_claim);
     tcase_add_loop_test(t, test_lost_reply_does_not_hide_another_owner, 0, 2);
     return test_run_suite(suite);
 }

@@ -205,6 +205,31 @@ START_TEST(test_restarted_node_does_not_complete_a_second_majority)
 }
 END_TEST
 
+START_TEST(test_restarted_node_does_not_complete_the_majority_of_a_retry)
+{
+    struct redlock__lease_config waiting = sim_lock_config(10000);
+    struct sim_config config = sim_defaults(5, 2, 1);
+    struct sim *sim = sim_new(&config);
+    struct sim_lock *owner;
+    int result;
+
+    for (uint32_t i = 0; i < 5; i++)
+        sim->servers[i].started_wall_s -= 86400;
+    sim->checks &= ~(uint32_t)SIM_CHECK_VALIDITY; /* the owner loses its majority */
+    sim_refuse(sim, 0, 3, true);
+    sim_refuse(sim, 0, 4, true);
+    owner = sim_lock_now(sim, 0, "k", 10000);
+    sim_refuse(sim, 0, 2, true);
+    sim_restart_server(sim, 2, false);
+    sim_run(sim, 2 * SIM_S);
+    waiting.wait_ms = 1000;
+    result = sim_wait(sim, sim_acquire(sim, 1, "k", &waiting, NULL));
+    ck_assert(sim_held(sim, owner));
+    ck_assert_int_eq(result, REDLOCK_BUSY);
+    sim_free(sim);
+}
+END_TEST
+
 START_TEST(test_end_of_the_wait_does_not_grant_a_young_majority)
 {
     struct sim *sim = create_nodes(ALL, 0);
@@ -366,6 +391,7 @@ int main(void)
     tcase_add_loop_test(tcase, test_server_that_is_listed_twice_is_a_mistake_in_the_list, 0, 2);
     tcase_add_loop_test(tcase, test_restarted_node_does_not_complete_a_second_majority, 0,
                         REPLY_ORDERS);
+    tcase_add_test(tcase, test_restarted_node_does_not_complete_the_majority_of_a_retry);
     tcase_add_test(tcase, test_end_of_the_wait_does_not_grant_a_young_majority);
     tcase_add_test(tcase, test_holder_with_a_longer_ttl_is_not_protected);
     tcase_add_loop_test(tcase, test_result_and_duration_of_an_attempt, 0, ATTEMPTS * REPLY_ORDERS);
