@@ -195,6 +195,9 @@ struct redlock__lease *redlock__queue_head(const struct redlock__key *key)
 
     if (first_try == NULL)
         return waiter;
+    /* A waiter does not back off while a try is queued behind it. The scheduler's loop ends only
+     * because record_failed_attempt() in engine/waiter.c clears `busy_ns` after an outage, which
+     * makes the try the head. */
     if (waiter == NULL || (redlock__lease_has_outage(waiter) && key->busy_ns == 0))
         return first_try;
     return first_try->acquire.last_reason == REDLOCK_PENDING ? waiter : first_try;
