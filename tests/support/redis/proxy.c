@@ -57,6 +57,11 @@ void proxy_set_at(struct proxy *proxy, const char *command, long k, enum proxy_w
     link_flow_at(get_link(proxy), command, k, directions[way], flows[mode]);
 }
 
+void proxy_delay(struct proxy *proxy, int ms)
+{
+    link_delay(get_link(proxy), REPLIES, (struct delay){.base_ns = ms * INT64_C(1000000)});
+}
+
 void proxy_cut(struct proxy *proxy)
 {
     link_disconnect_clients(get_link(proxy));

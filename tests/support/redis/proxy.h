@@ -36,6 +36,9 @@ void proxy_set(struct proxy *proxy, enum proxy_way way, enum proxy_mode mode);
 void proxy_set_at(struct proxy *proxy, const char *command, long k, enum proxy_way way,
                   enum proxy_mode mode);
 
+/* Delay every reply by `ms`, as if the server were that far away. */
+void proxy_delay(struct proxy *proxy, int ms);
+
 /* Reset all client connections and restore PROXY_PASS. */
 void proxy_cut(struct proxy *proxy);
 
