@@ -51,9 +51,8 @@ void redlock__listener_handle_handshake(struct redlock__listener_table *table, u
         table->refused_until_ns[node] = REDLOCK__NEVER;
 }
 
-/* Return the one of `nodes` that ranks first for the key, or the node count if there is none. */
-static uint32_t first_in_rank(const struct redlock__listener_table *table,
-                              const struct redlock__key *key, uint32_t nodes)
+uint32_t redlock__first_in_rank(const struct redlock__listener_table *table,
+                                const struct redlock__key *key, uint32_t nodes)
 {
     uint32_t best = table->pool->node_count;
     uint64_t max_weight = 0;
@@ -73,8 +72,8 @@ static uint32_t first_in_rank(const struct redlock__listener_table *table,
 uint32_t redlock__wakeup_node(const struct redlock__listener_table *table,
                               const struct redlock__key *key)
 {
-    return first_in_rank(table, key,
-                         redlock__router_reachable_nodes(table->router, key->bytes, key->len));
+    return redlock__first_in_rank(
+        table, key, redlock__router_reachable_nodes(table->router, key->bytes, key->len));
 }
 
 uint32_t redlock__listener_node(const struct redlock__listener_table *table,
@@ -104,7 +103,7 @@ static uint32_t choose_node(const struct redlock__listener_table *table,
             working &= ~redlock__node_bit(node);
     if (working == 0)
         listener->chosen_ns = now_ns;
-    return first_in_rank(table, key, working != 0 ? working : reachable);
+    return redlock__first_in_rank(table, key, working != 0 ? working : reachable);
 }
 
 bool redlock__listener_can_wake(const struct redlock__listener_table *table, uint32_t node,
