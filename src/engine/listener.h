@@ -72,8 +72,8 @@ void redlock__listener_handle_handshake(struct redlock__listener_table *table, u
 void redlock__listener_close_idle(struct redlock__listener_table *table, uint32_t node,
                                   int64_t now_ns);
 
-/* Return the one of `nodes` that ranks first for the key, or the node count if there is none. All
- * clients agree on this rank, in whatever order they list the nodes. */
+/* Return the one of `nodes` that ranks first for the key, or the node count if there is none. The
+ * rank depends on a node's run ID, or else its address, and not on its position in the list. */
 uint32_t redlock__first_in_rank(const struct redlock__listener_table *table,
                                 const struct redlock__key *key, uint32_t nodes);
 
