@@ -168,6 +168,26 @@ START_TEST(test_refused_wait_connection_is_reported)
 }
 END_TEST
 
+/* The WAIT connection closes before the first renewal, and is refused for most of the TTL. */
+START_TEST(test_failed_renewal_skips_the_backoff_of_its_wait_connection)
+{
+    struct sim *sim = create_replicated_node(1, 0, 102 + (uint64_t)_i);
+    struct redlock__lease_config config = sim_lock_config(10000);
+    struct sim_lock *lock;
+
+    config.renew = true;
+    lock = sim_acquire(sim, 0, "k", &config, NULL);
+    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
+    sim_refuse(sim, 0, 0, true);
+    sim_run(sim, (7000 + 100 * _i) * SIM_MS);
+    ck_assert_uint_eq(sim_stats(sim, 0).extended, 0);
+    sim_refuse(sim, 0, 0, false);
+    sim_run(sim, 650 * SIM_MS); /* a node timeout, and the least time between two connects */
+    ck_assert_uint_eq(sim_stats(sim, 0).extended, 1);
+    scenario_end(sim);
+}
+END_TEST
+
 /* The waiter's WAIT connection closes after some idle seconds, before the owner's lock expires. */
 START_TEST(test_wait_for_a_lock_that_became_free_reports_a_refused_wait_connection)
 {
@@ -304,6 +324,7 @@ int main(void)
     tcase_add_test(t, test_wait_connection_reveals_a_promotion);
     tcase_add_loop_test(t, test_late_run_id_is_not_taken_for_a_restart, 0, 2);
     tcase_add_test(t, test_refused_wait_connection_is_reported);
+    tcase_add_loop_test(t, test_failed_renewal_skips_the_backoff_of_its_wait_connection, 0, 10);
     tcase_add_test(t, test_wait_for_a_lock_that_became_free_reports_a_refused_wait_connection);
     tcase_add_test(t, test_second_waiter_reports_a_refused_wait_connection);
     tcase_add_test(t, test_next_user_of_a_wait_connection_is_found_without_a_search);
