@@ -79,6 +79,16 @@ static inline void redlock__list_remove(struct redlock__list *list, struct redlo
     *link = (struct redlock__link){0};
 }
 
+/* Move `link` in front of `next`, which is another link of the list. */
+static inline void redlock__list_move_before(struct redlock__list *list, struct redlock__link *link,
+                                             struct redlock__link *next)
+{
+    struct redlock__list from_next = {next}; /* the same ring, with another start */
+
+    redlock__list_remove(list, link);
+    redlock__list_prepend(list->first == next ? list : &from_next, link);
+}
+
 /* Remove and return the first link, or return NULL if the list is empty. */
 static inline struct redlock__link *redlock__list_pop(struct redlock__list *list)
 {
