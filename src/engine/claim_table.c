@@ -278,6 +278,9 @@ static void apply_event_to_claim(struct redlock__claim_table *claims, struct red
         apply_reply_to_claim(claims, claim, nodes, event, now_ns);
         break;
     case REDLOCK__RESULT_DROPPED:
+        if (event->tag.command == REDLOCK__CMD_RELEASE && !event->timed_out)
+            redlock__waiter_handle_dropped_release(claims->waiter, claim,
+                                                   redlock__first_node(nodes), now_ns);
         redlock__claim_handle_disconnect(claim, redlock__first_node(nodes), event->tag.command,
                                          event->written);
         /* A cluster stays connected while a member reconnects or is down. */

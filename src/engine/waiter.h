@@ -84,6 +84,11 @@ void redlock__waiter_handle_release_reply(struct redlock__waiter *waiter,
                                           struct redlock__claim *claim, uint32_t node,
                                           const struct redlock__reply *reply, int64_t now_ns);
 
+/* Stop waiting for that reply, because the connection to `node` has failed. */
+void redlock__waiter_handle_dropped_release(struct redlock__waiter *waiter,
+                                            struct redlock__claim *claim, uint32_t node,
+                                            int64_t now_ns);
+
 /* ---- Events ---- */
 
 /* Handle the outcome of a probe on `node`. */

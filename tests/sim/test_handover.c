@@ -373,6 +373,23 @@ START_TEST(test_unused_wake_up_cancels_the_fairness_delay)
 }
 END_TEST
 
+START_TEST(test_yield_ends_when_the_connection_of_its_release_fails)
+{
+    struct sim *sim = scenario_new(3, 1, 1);
+    struct sim_lock *lock = sim_lock_now(sim, 0, "k", 10000);
+    int64_t start_ns;
+
+    sim_run(sim, 4 * SIM_S);
+    sim_pause_server(sim, (uint32_t)_i); /* One of them is the wake-up node. */
+    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
+    sim_cut(sim, 0, _i, false);
+    start_ns = sim->now_ns;
+    ck_assert_int_eq(sim_lock_now(sim, 0, "k", 10000)->result, REDLOCK_OK);
+    ck_assert_int_lt(sim->now_ns - start_ns, 10 * SIM_MS);
+    sim_free(sim);
+}
+END_TEST
+
 /* The release wakes nobody, so the client has no reason to yield. */
 START_TEST(test_release_without_a_connection_causes_no_fairness_delay)
 {
@@ -463,6 +480,7 @@ int main(void)
     tcase_add_loop_test(t, test_blpop_is_retried_once_a_second_after_a_temporary_error, 0, 2);
     tcase_add_loop_test(t, test_unused_wake_up_leaves_no_keys, 0, 20);
     tcase_add_loop_test(t, test_unused_wake_up_cancels_the_fairness_delay, 0, 20);
+    tcase_add_loop_test(t, test_yield_ends_when_the_connection_of_its_release_fails, 0, 3);
     tcase_add_test(t, test_release_without_a_connection_causes_no_fairness_delay);
     tcase_add_loop_test(t, test_uncontended_fairness_delays_are_rare_and_short, 0, 10);
     tcase_add_loop_test(t, test_waiting_key_is_not_refreshed_at_every_turn, 0, 5);
