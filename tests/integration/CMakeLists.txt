@@ -13,7 +13,8 @@ redlock_tests(integration TIMEOUT 900 LIBRARIES test_redis)
 
 string(COMPARE NOTEQUAL "${REDLOCK_SANITIZE}" "" is_sanitized)
 target_compile_definitions(test_integration_stack PRIVATE IS_SANITIZED=${is_sanitized})
-target_link_options(test_integration_helpers INTERFACE "LINKER:--wrap=redlock__clock_ns")
+target_link_options(test_integration_helpers INTERFACE
+    "LINKER:--wrap=redlock__clock_ns,--wrap=redlock__watch_poll")
 target_link_options(test_integration_outputs PRIVATE "LINKER:--wrap=malloc,--wrap=calloc")
 target_link_options(test_integration_errors PRIVATE "LINKER:--wrap=calloc")
 target_link_options(test_integration_system_calls PRIVATE "LINKER:--wrap=send,--wrap=syscall")

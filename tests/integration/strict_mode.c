@@ -1,5 +1,6 @@
 /* Fixture for the tests of strict mode on real servers. */
 #include <check.h>
+#include <poll.h>
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -137,6 +138,29 @@ void crash_and_restart(int i)
 {
     servers_kill(i);
     servers_restart(i);
+}
+
+/* ---- counting polls ------------------------------------------------------ */
+
+static _Atomic int64_t poll_count;
+
+/* The linker redirects the library's polls of its sockets to this wrapper. */
+void __real_redlock__watch_poll(int watch_fd, struct pollfd *fds, unsigned count,
+                                int64_t timeout_ns);
+void __wrap_redlock__watch_poll(int watch_fd, struct pollfd *fds, unsigned count,
+                                int64_t timeout_ns);
+
+void __wrap_redlock__watch_poll(int watch_fd, struct pollfd *fds, unsigned count,
+                                int64_t timeout_ns)
+{
+    /* A stronger order would hide the library's races from ThreadSanitizer. */
+    atomic_fetch_add_explicit(&poll_count, 1, memory_order_relaxed);
+    __real_redlock__watch_poll(watch_fd, fds, count, timeout_ns);
+}
+
+int64_t library_poll_count(void)
+{
+    return poll_count;
 }
 
 /* ---- skipping time ------------------------------------------------------- */

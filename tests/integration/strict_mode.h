@@ -65,6 +65,10 @@ redlock_lock *hold_five(redlock_client *client);
 /* Kill server `i` and start it again on the same port. */
 void crash_and_restart(int i);
 
+/* Return how often this process's clients have polled their sockets. The count shows a busy loop.
+ * Unlike CPU time, it does not grow on a slow machine or with a sanitizer. */
+int64_t library_poll_count(void);
+
 /* Return the time on the library's clock, which includes skipped time. */
 int64_t library_clock_ms(void);
 /* Advance the clocks of all clients and servers, as if the machine were suspended. */

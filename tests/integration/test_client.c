@@ -16,7 +16,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
-#include <sys/resource.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -465,17 +464,10 @@ START_TEST(test_idle_client_with_unreachable_nodes_does_not_spin)
                            "redis://x.hang", servers_uri(4)};
     redlock_options options = default_options();
     redlock_client *client = new_client(uris, N, &options);
-    struct rusage before, after;
-    int64_t used_us;
+    int64_t polls = library_poll_count();
 
-    (void)getrusage(RUSAGE_SELF, &before);
     (void)poll(NULL, 0, 2000);
-    (void)getrusage(RUSAGE_SELF, &after);
-    used_us = (after.ru_utime.tv_sec - before.ru_utime.tv_sec) * 1000000 + after.ru_utime.tv_usec -
-              before.ru_utime.tv_usec;
-    used_us += (after.ru_stime.tv_sec - before.ru_stime.tv_sec) * 1000000 + after.ru_stime.tv_usec -
-               before.ru_stime.tv_usec;
-    ck_assert_int_lt(used_us, 200000); /* a spinning thread uses ten times that */
+    ck_assert_int_lt(library_poll_count() - polls, 2000); /* usually about 400 */
     redlock_client_free(client);
 }
 END_TEST

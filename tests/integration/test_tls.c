@@ -11,7 +11,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -27,7 +26,7 @@
 enum {
     THREADS = 8,
     LOCKS = 25, /* concurrent locks per thread */
-    CPU_WAIT_MS = 1500
+    STALL_MS = 1500
 };
 
 static void start_five(void)
@@ -522,34 +521,24 @@ START_TEST(test_wrong_uri_scheme_is_reported)
 }
 END_TEST
 
-static int64_t cpu_us(void)
-{
-    struct rusage used;
-
-    (void)getrusage(RUSAGE_SELF, &used);
-    return (int64_t)(used.ru_utime.tv_sec + used.ru_stime.tv_sec) * 1000000 +
-           used.ru_utime.tv_usec + used.ru_stime.tv_usec;
-}
-
 /* The client is idle (_i == 0) or has a waiting acquire (_i == 1). */
 START_TEST(test_stalled_handshake_does_not_spin)
 {
     const char *uris[] = {tls_uri_of(servers_black_hole())};
     redlock_options options = tls_options();
-    struct lock_request request = lock_request(LONG_TTL_MS, CPU_WAIT_MS);
+    struct lock_request request = lock_request(LONG_TTL_MS, STALL_MS);
     redlock_client *client;
-    int64_t begun_us;
+    int64_t polls;
 
     options.connect_timeout_ms = 60000;
     client = new_client(uris, 1, &options);
     AWAIT(node_health(client, 0).state == REDLOCK_NODE_CONNECTING);
-    (void)poll(NULL, 0, 50);
-    begun_us = cpu_us();
+    polls = library_poll_count();
     if (_i == 0)
-        (void)poll(NULL, 0, CPU_WAIT_MS);
+        (void)poll(NULL, 0, STALL_MS);
     else
         (void)try_lock(client, &request);
-    ck_assert_int_lt(cpu_us() - begun_us, CPU_WAIT_MS * 1000 / 100);
+    ck_assert_int_lt(library_poll_count() - polls, 100); /* usually under 20 */
     redlock_client_free(client);
 }
 END_TEST

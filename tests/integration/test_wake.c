@@ -10,13 +10,13 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/wait.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "async.h"
 #include "locking.h"
 #include "redlock.h"
 #include "servers.h"
+#include "strict_mode.h"
 #include "support.h"
 
 enum {
@@ -277,14 +277,6 @@ START_TEST(test_documented_permissions_allow_wake_ups)
 }
 END_TEST
 
-static int64_t cpu_ms(void)
-{
-    struct timespec now;
-
-    (void)clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &now);
-    return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
-}
-
 START_TEST(test_waiting_costs_little)
 {
     redlock_client *client = connect_client(), *other = connect_client();
@@ -292,7 +284,7 @@ START_TEST(test_waiting_costs_little)
     redlock_lock *lock = acquire(client, &request);
     struct waiter waiter = {other, waiting_request(REDLOCK_WAIT_FOREVER), 1};
     redlock_stats before, after;
-    int64_t cpu;
+    int64_t polls;
     long blpops;
     pthread_t id;
 
@@ -300,16 +292,16 @@ START_TEST(test_waiting_costs_little)
     AWAIT(servers_blocked_all() == 1);
     blpops = servers_count_all("blpop");
     (void)redlock_stats_get(other, &before);
-    cpu = cpu_ms();
+    polls = library_poll_count();
     AWAIT(servers_count_all("pttl") >= 3 * 16); /* about six seconds */
-    cpu = cpu_ms() - cpu;
+    polls = library_poll_count() - polls;
     (void)redlock_stats_get(other, &after);
-    printf("waiting through 16 polls: %lu requests to %d nodes, %ld ms of CPU\n",
-           (unsigned long)(after.requests - before.requests), N, (long)cpu);
+    printf("waiting through 16 polls: %lu requests to %d nodes, %ld socket polls\n",
+           (unsigned long)(after.requests - before.requests), N, (long)polls);
     ck_assert_uint_le(after.requests - before.requests, 600);
     ck_assert_int_eq(servers_count_all("blpop"), blpops);
     ck_assert_int_eq(servers_blocked_all(), 1);
-    ck_assert_int_le(cpu, 3000); /* includes the test's own polling */
+    ck_assert_int_lt(polls, 2000); /* usually about 100 */
     ck_assert_uint_eq(after.locks, 1);
     ck_assert_uint_le(after.cleanups, 2);
     ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_OK);
