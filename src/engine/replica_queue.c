@@ -11,6 +11,7 @@
 
 enum {
     SORTED_EXTENDS = 64, /* limits the search for a place in a long list */
+    CHECKED_LEASES = 64, /* limits the check of a long list */
     ONLY_NODE = 0
 };
 
@@ -195,3 +196,26 @@ bool redlock__replica_queue_is_empty(const struct redlock__replica_queue *queue)
             return false;
     return true;
 }
+
+#ifdef REDLOCK__CHECK_INVARIANTS
+
+#undef NDEBUG
+#include <assert.h>
+
+void redlock__replica_queue_check(const struct redlock__replica_queue *queue)
+{
+    for (enum redlock__write_kind kind = 0; kind < REDLOCK__WRITE_KINDS; kind++) {
+        for (uint32_t shard = 0; shard < queue->shard_count; shard++) {
+            const struct redlock__list *list = &queue->lists[kind][shard];
+            struct redlock__link *at = list->first;
+
+            for (uint32_t i = 0; i < CHECKED_LEASES && at != NULL; i++) {
+                assert(redlock__write_kind_of(lease_of(at)) == kind);
+                assert(lease_of(at)->replica_shard == shard);
+                at = redlock__list_next(list, at);
+            }
+        }
+    }
+}
+
+#endif

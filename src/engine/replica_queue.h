@@ -60,4 +60,9 @@ void redlock__replica_queue_schedule_next(struct redlock__replica_queue *queue,
 /* Return true if no lease is queued. */
 bool redlock__replica_queue_is_empty(const struct redlock__replica_queue *queue);
 
+/* Abort if a lease near the front of a list is not in the list that its kind and shard name, where
+ * it would be looked for. Like those of lock/invariants.h, this function exists only in test
+ * builds. */
+void redlock__replica_queue_check(const struct redlock__replica_queue *queue);
+
 #endif
