@@ -464,6 +464,18 @@ static enum sim_command execute(struct sim *sim, struct sim_conn *conn, const st
     return sim_server_execute(conn->server, &conn->peer, args, sim->now_ns, reply);
 }
 
+static void count_unconfirmed_writes(struct sim_conn *conn, enum sim_command command,
+                                     const struct sim_reply *reply)
+{
+    bool writes = command == SIM_SET || command == SIM_GRANT || command == SIM_EXTEND;
+    bool failed = reply->data[0] == '-' || reply->data[1] == '-' || reply->data[1] == '0';
+
+    if (command == SIM_WAIT)
+        conn->unconfirmed_writes = 0;
+    else if (writes && !failed)
+        conn->unconfirmed_writes++;
+}
+
 void sim_net_serve(struct sim *sim, struct sim_conn *conn)
 {
     struct sim_server *server = conn->server;
@@ -482,6 +494,7 @@ void sim_net_serve(struct sim *sim, struct sim_conn *conn)
         sim_trace_command(sim, conn, &args, &reply);
         if (sim->on_command != NULL)
             sim->on_command(sim, conn, command, &args, &reply);
+        count_unconfirmed_writes(conn, command, &reply);
         sim->applied |= SIM_CHECK_WIRE;
         if (server->violation != NULL)
             sim_violate(sim, SIM_CHECK_WIRE, "client %u: %s", conn->client, server->violation);

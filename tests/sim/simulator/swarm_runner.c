@@ -15,13 +15,14 @@
 enum {
     DEFAULT_SEEDS = 500,
     FULL_SEEDS = 100000,
+    FULL_BATCH_SEEDS = 15000, /* one of these takes about six times as long */
     PROGRESS_SEEDS = 10000,
     MAX_FAILURES = 50,
     MAX_SEEDS = 200000 /* for a negative control */
 };
 
 struct totals {
-    uint64_t seeds, failures, acquired, extended, faults, replacements, redirections;
+    uint64_t seeds, failures, acquired, extended, faults, replacements, redirections, shared_waits;
     uint64_t applied[SIM_CHECK_COUNT], waived[SIM_CHECK_COUNT];
 };
 
@@ -35,13 +36,15 @@ static void on_abort(int signal_number)
         _exit(EXIT_FAILURE);
 }
 
-static uint64_t count_seeds(void)
+static uint64_t count_seeds(const struct swarm_control *control)
 {
     if (getenv("REDLOCK_SIM_SEEDS") != NULL)
         return scenario_seeds(0);
     if (getenv("REDLOCK_SIM_SEED") != NULL)
         return 1;
-    return test_tier() == TEST_TIER_FULL ? FULL_SEEDS : DEFAULT_SEEDS;
+    if (test_tier() != TEST_TIER_FULL)
+        return DEFAULT_SEEDS;
+    return control->batches ? FULL_BATCH_SEEDS : FULL_SEEDS;
 }
 
 static void run_seed(uint64_t seed, const struct swarm_control *control, struct totals *totals)
@@ -59,6 +62,7 @@ static void run_seed(uint64_t seed, const struct swarm_control *control, struct 
     totals->extended += result.extended;
     totals->faults += result.faults;
     totals->redirections += result.redirections;
+    totals->shared_waits += result.shared_waits;
     totals->replacements += result.replacements;
     for (uint32_t i = 0; i < SIM_CHECK_COUNT; i++) {
         totals->applied[i] += result.applied >> i & 1;
@@ -70,14 +74,15 @@ static void print_totals(const struct totals *totals)
 {
     fprintf(stderr,
             "%" PRIu64 " seeds, %" PRIu64 " failed; %" PRIu64 " acquires, %" PRIu64
-            " extends, %" PRIu64 " faults, %" PRIu64 " replacements, %" PRIu64 " redirections\n",
+            " extends, %" PRIu64 " faults, %" PRIu64 " replacements, %" PRIu64
+            " redirections, %" PRIu64 " shared WAITs\n",
             totals->seeds, totals->failures, totals->acquired, totals->extended, totals->faults,
-            totals->replacements, totals->redirections);
+            totals->replacements, totals->redirections, totals->shared_waits);
 }
 
 void swarm_assert_guarantees(const struct swarm_control *control, uint32_t checks)
 {
-    uint64_t first = scenario_seed(1), count = count_seeds();
+    uint64_t first = scenario_seed(1), count = count_seeds(control);
     struct totals totals = {0};
 
     (void)signal(SIGABRT, on_abort);
@@ -97,6 +102,8 @@ void swarm_assert_guarantees(const struct swarm_control *control, uint32_t check
     for (uint32_t i = 0; i < SIM_CHECK_COUNT && count >= DEFAULT_SEEDS; i++)
         ck_assert_msg((checks >> i & 1) == 0 || totals.applied[i] > count / 20, "%s rarely applies",
                       sim_check_name(1u << i));
+    if (control->batches && count >= DEFAULT_SEEDS)
+        ck_assert_msg(totals.shared_waits > count, "writes rarely share a WAIT");
 }
 
 void swarm_assert_deterministic(const struct swarm_control *control)
