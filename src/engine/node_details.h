@@ -8,6 +8,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "redlock.h"
+
 enum {
     REDLOCK__ANSWERS_LEN = 1024
 };
@@ -16,6 +18,7 @@ struct redlock__node_details {
     bool uri_has_password; /* the `password` option does not apply to the node */
     bool can_wake;         /* it has not recently refused the commands that wake a waiter */
     bool syncs_writes;     /* its settings are durable, whether or not it replicates */
+    char wait_failure[REDLOCK_TEXT_LEN]; /* why a WAIT connection is down, or "" */
 
     /* Numbers of its Sentinels. */
     uint32_t sentinels_pending;         /* have neither answered nor failed yet */

@@ -8,6 +8,7 @@
 enum event_kind {
     EVENT_SIGNAL = 1, /* value: its number */
     EVENT_ACQUIRED,   /* value: the result of redlock_acquire() */
+    EVENT_OUTAGE,     /* an attempt of that call has met an outage */
     EVENT_RENEWED,    /* deadline_ns: the new one */
     EVENT_SHORTENED,  /* deadline_ns: the new one */
     EVENT_FAILING,
