@@ -123,7 +123,7 @@ START_TEST(test_twemproxy_error_names_the_option)
     REQUIRE_PROGRAM("nutcracker");
     start_twemproxy();
     EXPECT_EXIT(NO_QUORUM, "run", "-w0", "k", "--", "true");
-    driver_assert_output(&driver, "append ?proxy=1");
+    driver_assert_output(&driver, "twemproxy needs ?proxy=1 in the URI");
     expect_no_output("TLS");
 
     use_node(SERVICE, "/1?proxy=1");
@@ -224,13 +224,14 @@ START_TEST(test_job_survives_a_planned_failover_behind_haproxy)
 }
 END_TEST
 
-START_TEST(test_haproxy_without_servers_is_not_blamed_on_tls)
+START_TEST(test_haproxy_without_servers_is_reported_as_a_server_that_is_down)
 {
     REQUIRE_PROGRAM("haproxy");
     start_haproxy();
     servers_kill(PRIMARY);
     servers_kill(STANDBY);
     EXPECT_EXIT(NO_QUORUM, "run", "-w0", "k", "--", "true");
+    driver_assert_output(&driver, "handshake: the server may be down behind a forwarded port");
     expect_no_output("TLS");
 }
 END_TEST
@@ -333,7 +334,7 @@ int main(void)
     tcase_add_test(tcase, test_twemproxy_supports_every_lock_operation);
     tcase_add_test(tcase, test_waiter_follows_failover_behind_haproxy);
     tcase_add_test(tcase, test_job_survives_a_planned_failover_behind_haproxy);
-    tcase_add_test(tcase, test_haproxy_without_servers_is_not_blamed_on_tls);
+    tcase_add_test(tcase, test_haproxy_without_servers_is_reported_as_a_server_that_is_down);
     tcase_add_test(tcase, test_sentinel_is_named);
     tcase_add_test(tcase, test_unusable_cluster_is_explained);
     tcase_add_test(tcase, test_refused_select_does_not_fall_back_to_database_zero);

@@ -510,7 +510,7 @@ START_TEST(test_wrong_uri_scheme_is_reported)
     }
     options.ca_file = NULL;
     options.connect_timeout_ms = TOLERANT_MS;
-    assert_all_fail_with(uris, &options, "check the URI's scheme");
+    assert_all_fail_with(uris, &options, "or expect rediss://");
 
     options = tls_options();
     for (int i = 0; i < N; i++)
