@@ -378,7 +378,7 @@ redlock__node_record_eligibility(const struct redlock__node_record *record,
         return eligibility;
     if (!rules->strict)
         return make_eligibility(REDLOCK_ELIGIBILITY_CAN_VOTE, true, now_ns,
-                                "standard mode has no quarantine");
+                                "it passed the checks of standard mode");
     jump_end_ns = redlock__after_ms(record->clock_jump_ns, redlock__quarantine_ms(rules));
     if (record->clock_jump_ns != REDLOCK__NEVER && now_ns < jump_end_ns)
         return describe_clock_jump(record, jump_end_ns, now_ns);

@@ -520,6 +520,21 @@ static void connect_logging_client(void)
     connect_client();
 }
 
+START_TEST(test_healthy_start_logs_that_each_node_can_vote)
+{
+    char line[128];
+
+    options.max_ttl_ms = 0;
+    connect_logging_client();
+    for (int i = 0; i < NODES; i++) {
+        (void)snprintf(line, sizeof line, "I %s: can vote: it passed the checks",
+                       servers_address(i));
+        await_log(line);
+    }
+    ck_assert_msg(!strstr(log_text, "W ") && !strstr(log_text, "quarantine"), "%.900s", log_text);
+}
+END_TEST
+
 START_TEST(test_log_and_results_explain_a_lock)
 {
     char key[sizeof "job"];
@@ -643,6 +658,7 @@ int main(void)
     tcase_add_test(tcase, test_extend_is_refused_until_the_previous_result_is_delivered);
     tcase_add_test(tcase, test_client_creation_reports_out_of_memory);
     tcase_add_test(tcase, test_symlink_loop_in_a_socket_path_is_named);
+    tcase_add_test(tcase, test_healthy_start_logs_that_each_node_can_vote);
     tcase_add_test(tcase, test_log_and_results_explain_a_lock);
     tcase_add_test(tcase, test_repeated_connection_error_is_a_warning_once);
     tcase_add_loop_test(tcase, test_permanent_error_ends_a_wait, 0, 3);
