@@ -101,6 +101,63 @@ START_TEST(test_only_contention_does_not_throw)
 }
 END_TEST
 
+template <typename Duration> static void check_extreme_times()
+{
+    using options = redlock::lock_options;
+    using time_point = std::chrono::time_point<std::chrono::system_clock, Duration>;
+    auto client = make_client();
+    auto lock = client.acquire("a", 10min);
+    redlock::mutex taken(client, "a", 10min), free(client, "b", 10min);
+
+    ck_assert_int_eq(options().wait(Duration::max()).native.wait_ms, REDLOCK_WAIT_FOREVER);
+    ck_assert_int_eq(options().wait(Duration::min()).native.wait_ms, 0);
+    /* The last of these would wrap around to a valid time. */
+    for (Duration time : {Duration::max(), Duration::min(), Duration::min() + Duration(10)}) {
+        std::function<void()> calls[] = {
+            [&] { (void)client.acquire("b", time); },
+            [&] { (void)client.try_acquire("b", time); },
+            [&] { (void)client.acquire_all({"b"}, time); },
+            [&] { (void)client.acquire("b", 24h, options().min_validity(time)); },
+            [&] { (void)client.acquire("b", 24h, options().min_hold(time)); },
+            [&] { (void)client.acquire("b", 24h, options().max_hold(time)); },
+            [&] { lock.extend(time); },
+            [&] { redlock::mutex(client, "b", time).lock(); }};
+
+        for (const auto &call : calls)
+            ck_assert_int_eq(catch_code(call), REDLOCK_ERR_ARGUMENT);
+    }
+    ck_assert(!taken.try_lock_for(Duration::min()));
+    ck_assert(!taken.try_lock_until(time_point::min()));
+    for (bool until : {false, true}) {
+        servers_command(0, "SET", "b", "other", "PX", "200", nullptr);
+        ck_assert(until ? free.try_lock_until(time_point::max())
+                        : free.try_lock_for(Duration::max()));
+        free.unlock();
+    }
+}
+
+START_TEST(test_extreme_times_work_or_are_refused)
+{
+    check_extreme_times<std::chrono::milliseconds>();
+    check_extreme_times<std::chrono::seconds>();
+    check_extreme_times<std::chrono::minutes>();
+    check_extreme_times<std::chrono::hours>();
+}
+END_TEST
+
+START_TEST(test_times_accept_what_converts_to_milliseconds)
+{
+    std::atomic<std::chrono::milliseconds> shared(5ms);
+    redlock::lock_options options;
+
+    static_assert(!std::is_convertible_v<std::chrono::microseconds, redlock::detail::saturated_ms>);
+    static_assert(!std::is_convertible_v<int, redlock::detail::saturated_ms>);
+    ck_assert_int_eq(options.wait(2h).native.wait_ms, 7200000);
+    ck_assert_int_eq(options.wait(shared).native.wait_ms, 5);
+    ck_assert_int_eq(options.wait({}).native.wait_ms, 0);
+}
+END_TEST
+
 START_TEST(test_one_of_several_locks_can_be_handed_over)
 {
     auto client = make_client();
@@ -349,6 +406,8 @@ int main()
 
     tcase_add_test(tcase, test_lock_outlives_its_client_and_is_released_once);
     tcase_add_test(tcase, test_only_contention_does_not_throw);
+    tcase_add_test(tcase, test_extreme_times_work_or_are_refused);
+    tcase_add_test(tcase, test_times_accept_what_converts_to_milliseconds);
     tcase_add_test(tcase, test_one_of_several_locks_can_be_handed_over);
     tcase_add_test(tcase, test_throw_if_lost_throws_whenever_the_lock_is_not_held);
     tcase_add_test(tcase, test_mutex_works_with_the_standard_guards);
