@@ -22,8 +22,7 @@ enum list_end {
 
 enum redlock__write_kind redlock__write_kind_of(const struct redlock__lease *lease)
 {
-    /* The application does not have a provisional lock yet, so renewing it is part of an acquire.
-     */
+    /* The application has no provisional lock yet, so renewing one is part of an acquire. */
     if (lease != NULL && ((lease->was_held && !lease->provisional) || lease->ticket.imported))
         return REDLOCK__WRITE_EXTEND;
     return REDLOCK__WRITE_ACQUIRE;
