@@ -187,6 +187,15 @@ void redlock__replica_queue_schedule_next(struct redlock__replica_queue *queue,
     redlock__lease_table_schedule_first(queue->leases, lease);
 }
 
+void redlock__replica_queue_pass(struct redlock__replica_queue *queue, struct redlock__lease *lease)
+{
+    if (!redlock__is_linked(&lease->replica_link))
+        return;
+    redlock__replica_queue_leave(queue, lease);
+    redlock__lease_table_schedule(queue->leases,
+                                  find_lease(queue, list_of(queue, lease), NULL, FRONT));
+}
+
 bool redlock__replica_queue_is_empty(const struct redlock__replica_queue *queue)
 {
     for (uint32_t i = 0; i < queue->shard_count; i++)

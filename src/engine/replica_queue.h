@@ -51,6 +51,11 @@ void redlock__replica_queue_join(struct redlock__replica_queue *queue, struct re
 void redlock__replica_queue_leave(struct redlock__replica_queue *queue,
                                   struct redlock__lease *lease);
 
+/* Remove a queued lease that does not need a connection after all, and schedule the next one. The
+ * lease may have been chosen for a free connection, which would otherwise stay idle. */
+void redlock__replica_queue_pass(struct redlock__replica_queue *queue,
+                                 struct redlock__lease *lease);
+
 /* Put the next lease of this kind at the front of the work list, but leave it queued. Prefer one
  * that can use the free connection `aux`, which may be NULL. */
 void redlock__replica_queue_schedule_next(struct redlock__replica_queue *queue,
