@@ -155,15 +155,18 @@ static void run_threads(struct swarm *swarm, int64_t for_ns)
 static void start_call(struct swarm *swarm, struct thread *thread)
 {
     struct redlock__lease_config config = swarm->contention->config;
+    uint32_t client;
 
     if (swarm_chance(swarm, 40))
         config.wait_ms =
             1 + swarm_between(swarm, 0, 20 * swarm->contention->round_trip_ns) / SIM_MS;
     else if (swarm_chance(swarm, 10))
         config.wait_ms = swarm_between(swarm, 1, TTL_MS);
+    client = swarm_pick(swarm, swarm->clients);
+    /* The clocks keep drifting, and may since have come too far apart for a token. */
+    config.fence = config.fence && swarm_can_fence(swarm, client, swarm->contention->key);
     *thread = (struct thread){.start_ns = swarm->sim->now_ns, .wait_ms = config.wait_ms};
-    thread->lock = sim_acquire(swarm->sim, swarm_pick(swarm, swarm->clients),
-                               swarm->contention->key, &config, NULL);
+    thread->lock = sim_acquire(swarm->sim, client, swarm->contention->key, &config, NULL);
     thread->may_ask_hung_node = is_connected_to_hung_node(swarm, thread->lock->client);
 }
 
