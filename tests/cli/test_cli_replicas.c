@@ -1,6 +1,7 @@
 /* The --replicas option on a single node with one replica. */
 #include <check.h>
 #include <hiredis/hiredis.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -175,6 +176,24 @@ START_TEST(test_waiter_behind_short_jobs_says_that_it_waits)
 }
 END_TEST
 
+/* The attempt that follows the reset fails, and the next one finds the owner again. */
+START_TEST(test_reset_connection_is_no_outage_behind_an_owner)
+{
+    unsetenv("REDLOCK_MAX_TTL");
+    (void)servers_command(PRIMARY, "SET", "k", "owner", "EX", "600", NULL);
+    START(&driver, "run", "-v", "--replicas", "1", "--replica-timeout", "50s", "--connect-timeout",
+          "5s", "k", "--", "true");
+    driver_expect(&driver, "waiting for 'k'\n");
+    (void)poll(NULL, 0, 5000); /* After the connect timeout, an attempt awaits no handshake. */
+    (void)servers_command(PRIMARY, "CLIENT", "KILL", "TYPE", "normal", NULL);
+    driver_expect(&driver, "connected again");
+    (void)poll(NULL, 0, 500); /* time for an inspection, if the attempt has caused one */
+    (void)servers_command(PRIMARY, "DEL", "k", NULL);
+    ck_assert_int_eq(driver_wait(&driver), 0);
+    ck_assert_msg(strstr(driver.err.bytes, "cannot reach") == NULL, "%.900s", driver.err.bytes);
+}
+END_TEST
+
 /* The waiter is woken, meets the outage, and then only polls the key of a new owner. */
 START_TEST(test_waiter_names_an_owner_before_and_after_an_outage)
 {
@@ -219,6 +238,7 @@ int main(void)
     tcase_add_loop_test(tcase, test_timed_wait_ends_with_the_outage, 0, 2);
     tcase_add_test(tcase, test_timed_wait_for_an_owner_is_busy_during_an_outage);
     tcase_add_test(tcase, test_waiter_behind_short_jobs_says_that_it_waits);
+    tcase_add_test(tcase, test_reset_connection_is_no_outage_behind_an_owner);
     tcase_add_test(tcase, test_waiter_names_an_owner_before_and_after_an_outage);
     tcase_add_test(tcase, test_waiter_names_a_refused_wait_connection);
     driver_use(REDLOCK_CLI_PATH);
