@@ -12,6 +12,7 @@ add_library(testkit STATIC
     db/config.c
     db/connection.c
     db/db.c
+    db/dead_runs.c
     db/docker.c
     db/external.c
     db/lifecycle.c

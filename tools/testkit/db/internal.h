@@ -131,6 +131,12 @@ int db_set_uri(struct db *db, unsigned node, const char *uri);
 /* Check the URIs, connect to each server and record its address. */
 int db_prepare_external(struct db *db, const struct db_options *options);
 
+/* rundir.c */
+
+/* Call `visit` for each run directory of this user, while no new one can be created. Return the
+ * sum of its results. */
+unsigned db_visit_directories(unsigned (*visit)(const char *path, FILE *log), FILE *log);
+
 /* docker.c */
 
 /* Remove a project's containers and network, even after an interrupt. Add each removal to
