@@ -277,7 +277,7 @@ void client_record_other_data(struct client *client, const redlock_node_result *
     }
 }
 
-int client_lacks_quorum(int rc)
+bool client_lacks_quorum(int rc)
 {
     return rc == REDLOCK_NO_QUORUM || rc == REDLOCK_QUARANTINED || rc == REDLOCK_ERR_AUTH;
 }

@@ -24,7 +24,7 @@ struct client {
     size_t node_count, quorum;
     redlock_inspection conflict; /* the state of `key` after REDLOCK_BUSY */
     const char *key_problem;     /* the data at `key` that made the operation fail, or NULL */
-    int nested;                  /* redlock_acquire() was not called: an outer run has the lock */
+    bool nested;                 /* redlock_acquire() was not called: an outer run has the lock */
 };
 
 /* Create the client. Return CLI_CONTINUE, or print an error and return an exit status. Call
@@ -81,8 +81,8 @@ void client_record_other_data(struct client *client, const redlock_node_result *
  * Requires signals_catch(). */
 int client_sleep(const struct self_pipe *events, int64_t until_ns);
 
-/* Return 1 if the result means that too few nodes could vote, for any reason. */
-int client_lacks_quorum(int rc);
+/* Return true if the result means that too few nodes could vote, for any reason. */
+bool client_lacks_quorum(int rc);
 
 /* Return true if an ACL rule has caused a node's refusal. */
 bool client_is_denial(redlock_refusal refusal);
