@@ -1,8 +1,6 @@
 /*
  * The cause and the per-node results of a wait that runs out, mostly during an attempt.
  */
-#include <string.h>
-
 #include "scenario.h"
 #include "support.h"
 
@@ -99,21 +97,135 @@ START_TEST(test_hung_nodes_do_not_look_healthy_in_an_interrupted_attempt)
 }
 END_TEST
 
-/* The waiter meets an outage and then an owner. Its last attempt gets no reply. */
+/* The waiter meets an outage, and then another client's key or, in case 1, a lock of its own
+ * client. Its last attempt gets no reply. */
 START_TEST(test_outage_is_forgotten_once_an_owner_is_seen)
 {
     struct sim *sim = scenario_new(1, 1, 3);
-    struct sim_lock *lock;
+    struct sim_lock *lock, *owner;
 
     sim_set_error(sim, 0, SIM_SET, OOM);
     lock = start_waiter(sim, 400);
     await_failed_attempt(sim, lock);
     sim_heal(sim);
-    sim_set_other_owner(sim, 0, "k", 200);
-    await_failed_attempt(sim, lock);
+    if (_i == 0) {
+        sim_set_other_owner(sim, 0, "k", 200);
+        await_failed_attempt(sim, lock);
+    } else {
+        owner = sim_lock_now(sim, 0, "k", TTL_MS);
+        ck_assert_int_eq(owner->result, REDLOCK_OK);
+        ck_assert_int_eq(sim_release(sim, owner), REDLOCK_OK);
+    }
     sim_trigger(sim, 0, 0, SIM_SET, 1, SIM_DELAY_REQUEST);
     ck_assert_int_eq(await_timeout(sim, lock, REDLOCK__LEASE_ACQUIRING), REDLOCK_BUSY);
     ck_assert_int_eq(lock->lease->nodes[0].vote, REDLOCK_VOTE_NONE);
+    heal_and_end(sim);
+}
+END_TEST
+
+/* ---- replicas ----------------------------------------------------------- */
+
+#define NO_ACK "1 replica required, 0 acknowledged within 100 ms"
+#define NO_WAIT "ERR unknown command 'WAIT'"
+
+static struct sim *create_replicated_node(void)
+{
+    struct sim_config config = sim_defaults(1, 1, scenario_seed(4));
+
+    config.replicas = 1;
+    return scenario_with(&config);
+}
+
+/* Let one WAIT of the client find no replica. */
+static void lose_replica(struct sim *sim)
+{
+    sim->servers[0].replicas = 0;
+    ck_assert_int_eq(sim_try(sim, 0, "other", TTL_MS), REDLOCK_NO_QUORUM);
+}
+
+/* Start a waiter that is refused at first, then gets the key and awaits WAIT until its end. */
+static struct sim_lock *start_stalling_waiter(struct sim *sim)
+{
+    struct sim_lock *lock;
+
+    sim_set_other_owner(sim, 0, "k", TTL_MS);
+    lock = start_waiter(sim, 400);
+    await_failed_attempt(sim, lock);
+    ck_assert_int_eq(lock->lease->acquire.last_reason, REDLOCK_BUSY);
+    sim_delete_key(sim, 0, "k");
+    sim_trigger(sim, 0, 0, SIM_WAIT, 1, SIM_DELAY_REPLY);
+    return lock;
+}
+
+/* In case 1 the server has no WAIT, which is not the fault of its replica. */
+START_TEST(test_write_that_awaits_missing_replicas_is_an_outage)
+{
+    struct sim *sim = create_replicated_node();
+    struct sim_lock *lock;
+
+    sim_set_error(sim, 0, SIM_WAIT, _i == 1 ? NO_WAIT : NULL);
+    lose_replica(sim);
+    lock = start_stalling_waiter(sim);
+    ck_assert_int_eq(await_timeout(sim, lock, REDLOCK__LEASE_ACQUIRING), REDLOCK_NO_QUORUM);
+    ck_assert_int_eq(lock->lease->nodes[0].vote, REDLOCK_VOTE_ERROR);
+    ck_assert_int_eq(lock->lease->nodes[0].elapsed_us, -1);
+    ck_assert_str_eq(redlock__lease_vote_text(lock->lease, 0), _i == 1 ? NO_WAIT : NO_ACK);
+    heal_and_end(sim);
+}
+END_TEST
+
+/* Meanwhile, the WAITs of another connection are lost and succeed. */
+START_TEST(test_other_outcomes_of_wait_do_not_replace_the_reason)
+{
+    struct sim *sim = create_replicated_node();
+    struct sim_lock *lock;
+
+    lose_replica(sim);
+    lock = start_stalling_waiter(sim);
+    sim_run(sim, 100 * SIM_MS);
+    sim->servers[0].replicas = 1;
+    sim_trigger(sim, 0, 0, SIM_WAIT, 1, SIM_CUT_AT_REQUEST);
+    ck_assert_int_eq(sim_try(sim, 0, "other", TTL_MS), REDLOCK_OK);
+    ck_assert_int_eq(await_timeout(sim, lock, REDLOCK__LEASE_ACQUIRING), REDLOCK_NO_QUORUM);
+    ck_assert_str_eq(redlock__lease_vote_text(lock->lease, 0), NO_ACK);
+    heal_and_end(sim);
+}
+END_TEST
+
+/* In case 1 the replica has been missing, but has acknowledged a write since. */
+START_TEST(test_write_that_awaits_healthy_replicas_leaves_the_lock_busy)
+{
+    struct sim *sim = create_replicated_node();
+    struct sim_lock *lock;
+
+    if (_i == 1) {
+        lose_replica(sim);
+        sim->servers[0].replicas = 1;
+        ck_assert_int_eq(sim_try(sim, 0, "other", TTL_MS), REDLOCK_OK);
+    }
+    lock = start_stalling_waiter(sim);
+    ck_assert_int_eq(await_timeout(sim, lock, REDLOCK__LEASE_ACQUIRING), REDLOCK_BUSY);
+    ck_assert_ptr_nonnull(sim_value(sim, 0, "k")); /* It is the waiter's. */
+    heal_and_end(sim);
+}
+END_TEST
+
+/* The waiter's last SET is still on its way, while a write to another key awaits the replica. */
+START_TEST(test_owner_is_reported_although_another_write_lacks_replicas)
+{
+    struct sim *sim = create_replicated_node();
+    struct redlock__lease_config config = sim_lock_config(TTL_MS);
+    struct sim_lock *lock;
+
+    lose_replica(sim);
+    sim_trigger(sim, 0, 0, SIM_WAIT, 1, SIM_DELAY_REPLY);
+    (void)sim_acquire(sim, 0, "stalled", &config, NULL);
+    sim_run(sim, 10 * SIM_MS);
+    sim_set_other_owner(sim, 0, "k", 200);
+    lock = start_waiter(sim, 400);
+    await_failed_attempt(sim, lock);
+    sim_trigger(sim, 0, 0, SIM_SET, 1, SIM_DELAY_REQUEST);
+    ck_assert_int_eq(await_timeout(sim, lock, REDLOCK__LEASE_ACQUIRING), REDLOCK_BUSY);
     heal_and_end(sim);
 }
 END_TEST
@@ -125,6 +237,12 @@ int main(void)
 
     tcase_add_loop_test(t, test_wait_reports_the_latest_complete_attempt, 0, 2);
     tcase_add_loop_test(t, test_hung_nodes_do_not_look_healthy_in_an_interrupted_attempt, 2, 4);
-    tcase_add_test(t, test_outage_is_forgotten_once_an_owner_is_seen);
+    tcase_add_loop_test(t, test_outage_is_forgotten_once_an_owner_is_seen, 0, 2);
+
+    t = test_add_case(suite, "replicas", NULL, NULL);
+    tcase_add_loop_test(t, test_write_that_awaits_missing_replicas_is_an_outage, 0, 2);
+    tcase_add_test(t, test_other_outcomes_of_wait_do_not_replace_the_reason);
+    tcase_add_loop_test(t, test_write_that_awaits_healthy_replicas_leaves_the_lock_busy, 0, 2);
+    tcase_add_test(t, test_owner_is_reported_although_another_write_lacks_replicas);
     return test_run_suite(suite);
 }
