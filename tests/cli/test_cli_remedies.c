@@ -33,6 +33,8 @@ struct remedy {
 #define ACL(rules) "redis ACL SETUSER default " rules "; "
 #define CONFIG(setting) "redis CONFIG SET " setting "; "
 #define AWAIT_INFO(text) "until redis-cli -u $A INFO | grep -q " text "; do sleep 0.01; done; "
+#define ADD_REPLICA                                                                                \
+    "redis-cli -u $B REPLICAOF 127.0.0.1 ${A##*:}; " AWAIT_INFO("connected_slaves:1")
 #define SNAPSHOT "$(redis-cli -u $A CONFIG GET dir | tail -n 1)/dump.rdb"
 
 static const struct remedy remedies[] = {
@@ -110,9 +112,9 @@ static const struct remedy remedies[] = {
     {CONFIG("min-replicas-to-write 1") DOCTOR, "min-replicas-to-write 0",
      CONFIG("min-replicas-to-write 0") DOCTOR},
     {CONFIG("appendfsync no") DOCTOR, "appendfsync always", CONFIG("appendfsync always") DOCTOR},
-    {"redis-cli -u $B REPLICAOF 127.0.0.1 ${A##*:}; until redis-cli -u $A INFO | grep -q "
-     "connected_slaves:1; do sleep 0.01; done; REDLOCK_NODES=$A,$C; " DOCTOR,
-     "remove the replicas",
+    {ADD_REPLICA CONFIG("appendfsync no") DOCTOR, "appendfsync always",
+     CONFIG("appendfsync always") DOCTOR},
+    {ADD_REPLICA "REDLOCK_NODES=$A,$C; " DOCTOR, "remove the replicas",
      "redis-cli -u $B REPLICAOF NO ONE; redis CLIENT KILL TYPE replica; "
      "REDLOCK_NODES=$A,$C; " DOCTOR},
     {CONFIG(
