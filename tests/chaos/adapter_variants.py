@@ -48,6 +48,16 @@ class NoCleanup(Redlock):
         pass
 
 
+class PartialCleanup(Redlock):
+    def set_key(self, node, lock, ttl_ms):
+        node.granted = False
+        node.granted = super().set_key(node, lock, ttl_ms)
+        return node.granted
+
+    def undo(self, lock):
+        self.count_votes(lambda node: node.granted and self.delete_key(node, lock))
+
+
 class IgnoreElapsed(Redlock):
     def get_deadline(self, start_ms, ttl_ms):
         return super().get_deadline(now_ms(), ttl_ms)

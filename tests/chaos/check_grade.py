@@ -43,6 +43,7 @@ BUGS = [
     ("plain-del", ["release-checks-owner"], "DEL job-"),
     ("get-then-del", ["atomic-release"], "GET job-"),
     ("no-cleanup", ["failed-acquire-cleanup"], "PTTL job-"),
+    ("partial-cleanup", ["cleanup-after-lost-reply"], "PTTL job-"),
     ("ignore-elapsed", ["validity-elapsed", "validity-precision", "late-acquire", "extend-validity", "late-extend"], "PTTL job-"),
     ("no-drift", ["validity-drift", "extend-validity"], "NX PX 3600000"),
     ("extend-any-owner", ["extend-checks-owner"], "PEXPIRE job-"),
