@@ -5,6 +5,8 @@
 #   redlock run my-key -- echo locked
 #   docker compose down -v
 #
+# Compose v1 (`docker-compose`) has no `--wait`. Omit it there, and allow the nodes a moment to start.
+#
 # Set REDLOCK_PORT_1 to REDLOCK_PORT_5 to use other ports. The nodes sync every write to disk, so
 # they keep their locks across a restart. tools/scripts/dev-nodes.sh starts the same servers without Compose.
 #
