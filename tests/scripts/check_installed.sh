@@ -115,7 +115,7 @@ expect_version() { # expect_version COMMAND...: must print the project's version
 
 if [ -x "$prefix/bin/redlock-chaos" ]; then
     begin_step "fault-injection harness"
-    for file in docker-compose.yml adapters/redis_py.py; do
+    for file in docker-compose.yml rules.json adapters/README.md adapters/textbook.py adapters/redis_py.py; do
         [ -f "$prefix/share/redlock/$file" ] || fail "there is no share/redlock/$file"
     done
     [ -x "$prefix/libexec/redlock/redlock-chaos-mutant" ] || fail "there is no redlock-chaos-mutant"
@@ -136,6 +136,8 @@ begin_step "guides"
 guides=$prefix/share/doc/redlock
 cmp "$root/README.md" "$guides/README.md" || fail "the README is not installed"
 diff -r -x man -x __pycache__ "$root/docs" "$guides/docs" || fail "the installed guides differ from those in docs/"
+entries=$(cd "$guides" && find . -mindepth 1 -maxdepth 1 ! -name '*.md' ! -name LICENSE ! -name docs)
+[ -z "$entries" ] || fail "these are not documents: $entries"
 "$root/tests/scripts/check_links.py" "$guides" || fail "add the targets of these links to tools/cmake/Guides.cmake"
 
 echo "check_installed: passed, version $version"

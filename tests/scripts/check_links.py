@@ -2,6 +2,8 @@
 """Check the local links and anchors of all Markdown files, and references to them in the sources.
 
 usage: check_links.py [DIRECTORY]
+
+DIRECTORY has the installed guides. Their links to source files are not checked.
 """
 
 import pathlib
@@ -10,6 +12,7 @@ import sys
 
 ROOT = pathlib.Path(sys.argv[1]) if sys.argv[1:] else pathlib.Path(__file__).resolve().parents[2]
 FOLDERS = [".ci", ".github", "docs", "include", "src", "tests", "tools"]
+UNINSTALLED = ["docker-compose.yml", "include", "src", "tests", "tools"] if sys.argv[1:] else []
 CODE_BLOCK = re.compile(r"^ *```.*?^ *```", re.M | re.S)
 LINK = re.compile(r'(?:\]\(|\b(?:src|href)="|^\[[^]]+\]: +)([^)"\s]+)', re.M)
 REFERENCE = re.compile(r'(?:"([^"\\\n]+)\\?" (?:in|of) )?(docs/[\w/.-]+\.md)\b')
@@ -37,10 +40,15 @@ def find_targets(file, text):
             yield file.parent / path if path else file, anchor
 
 
+def is_broken(path, anchor):
+    if any(path.resolve().is_relative_to(ROOT.resolve() / name) for name in UNINSTALLED):
+        return False
+    return not path.exists() or (anchor and anchor not in read_anchors(path))
+
+
 def find_broken(file, text):
     return [f"{file.relative_to(ROOT)}: broken link to {path.name}#{anchor}".rstrip("#")
-            for path, anchor in find_targets(file, text)
-            if not path.exists() or (anchor and anchor not in read_anchors(path))]
+            for path, anchor in find_targets(file, text) if is_broken(path, anchor)]
 
 
 for name, control in [("README.md", "[text](nowhere.md)"), ("README.md", "[text](#nowhere)"),
