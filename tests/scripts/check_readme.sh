@@ -3,7 +3,7 @@
 # and /usr/local is redirected to a temporary folder.
 #
 # The default tier installs the existing build instead of compiling the library again. The ci tier
-# runs the installation block and Docker Compose. With --quickstart, the full tier also runs
+# runs the installation blocks and Docker Compose. With --quickstart, the full tier also runs
 # tools/quickstart.sh, and then the harness.
 set -euo pipefail
 
@@ -96,10 +96,10 @@ check_compose() {
     redlock run -n report -- true || fail "the first attempt failed on the containers"
 }
 
-# Run the command in block 7, and compare the headings, verdicts and modes that it prints.
+# Run the command in block 8, and compare the headings, verdicts and modes that it prints.
 check_harness() {
     local command line
-    command=$(sed -n 's/^\$ //p' "$work/block7")
+    command=$(sed -n 's/^\$ //p' "$work/block8")
     if ! docker info >/dev/null 2>&1; then
         report_skip "the README's harness command needs Docker for its containers"
         command=${command/--runtime docker/}
@@ -107,7 +107,7 @@ check_harness() {
     $command >output || fail "the harness failed: $(cat output)"
     while read -r line; do
         grep -qF "${line:0:48}" output || fail "the harness printed: $(cat output)"
-    done < <(sed 1d "$work/block7")
+    done < <(sed 1d "$work/block8")
 }
 
 mkdir "$work/source"
@@ -124,9 +124,9 @@ blocks=$(sed "s/:6379/:$port/" README.md | awk -v prefix="$work/block" '
     /^```/ { inside = !inside; count += inside; next }
     inside { print > (prefix count) }
     END { print count }')
-[ "$blocks" -eq 7 ] || fail "README.md has $blocks code blocks, but the tests cover 7"
-# tests/examples/check_cpp.py covers block 5.
-cp "$work/block3" example.c
+[ "$blocks" -eq 8 ] || fail "README.md has $blocks code blocks, but the tests cover 8"
+# tests/examples/check_cpp.py covers block 6.
+cp "$work/block4" example.c
 
 # tools/test.sh runs this test, so it can only be asked for its usage.
 while read -r script _; do
@@ -141,17 +141,22 @@ done <"$work/block1"
 [ "$mode" != --quickstart ] || check_harness
 
 if tier_includes ci; then
+    # The README does not list Ninja.
+    install -D /dev/stdin "$prefix/bin/ninja" <<<$'#!/bin/sh\nexit 127'
     run_block 2
+    run_block 3
+    sudo cmake --install build >/dev/null
+    "$prefix/bin/redlock-chaos" --help >/dev/null
 else
     cmake --install "$build" --prefix "$prefix" >/dev/null
     ldconfig
-    report_skip "the installation block and Compose run with tools/test.sh --ci"
+    report_skip "the installation blocks and Compose run with tools/test.sh --ci"
 fi
 
 redis-server --port "$port" --bind 127.0.0.1 --save "" --logfile "$work/redis.log" &
-run_block 4 >output
+run_block 5 >output
 grep -qx "step 15" output || fail "the example did not work beyond its TTL: $(cat output)"
-run_block 6
+run_block 7
 
 ./example >output 2>error &
 example=$!
