@@ -11,3 +11,6 @@ target_link_options(test_unit_conn_failures PRIVATE
     "LINKER:--wrap=malloc,--wrap=calloc,--wrap=realloc")
 # Count freed leases, and align them to pages.
 target_link_options(test_unit_lease_table PRIVATE "LINKER:--wrap=redlock__lease_free,--wrap=calloc")
+# Replace the slot map.
+target_link_options(test_unit_replica_queue PRIVATE
+    "LINKER:--wrap=redlock__router_find_host,--wrap=redlock__router_find_shard")
