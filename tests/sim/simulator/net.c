@@ -14,6 +14,9 @@
 
 #include "net.h"
 #include "sim.h"
+#include "util/arith.h"
+
+#define FOREVER_NS (1000000 * SIM_S) /* outlasts every test */
 
 enum {
     NO_ACTION = -1
@@ -464,6 +467,23 @@ static enum sim_command execute(struct sim *sim, struct sim_conn *conn, const st
     return sim_server_execute(conn->server, &conn->peer, args, sim->now_ns, reply);
 }
 
+/* Apply the arguments of WAIT to a reply that counts all working replicas. WAIT returns as soon as
+ * enough of them have acknowledged. Otherwise it blocks the connection until its timeout. */
+static void apply_wait_arguments(struct sim *sim, struct sim_conn *conn,
+                                 const struct sim_args *args, struct sim_reply *reply)
+{
+    int64_t required = sim_arg_integer(args, 1), timeout_ms = sim_arg_integer(args, 2);
+
+    if (strtoll(reply->data + 1, NULL, 10) < required) {
+        conn->wait_end_ns = sim->now_ns + (timeout_ms != 0 ? timeout_ms * SIM_MS : FOREVER_NS);
+        conn->down.last_due_ns =
+            redlock__max(conn->down.last_due_ns, conn->wait_end_ns + random_latency(sim, conn));
+        schedule_event(sim, conn, SIM_EV_UP, conn->wait_end_ns);
+    } else if (!conn->server->replicas_in_step) {
+        sim_reply_integer(reply, required);
+    }
+}
+
 static void count_unconfirmed_writes(struct sim_conn *conn, enum sim_command command,
                                      const struct sim_reply *reply)
 {
@@ -479,7 +499,8 @@ static void count_unconfirmed_writes(struct sim_conn *conn, enum sim_command com
 void sim_net_serve(struct sim *sim, struct sim_conn *conn)
 {
     struct sim_server *server = conn->server;
-    while (conn->server_open && !server->paused && conn->blocked == 0 && conn->at_server.len > 0) {
+    while (conn->server_open && !server->paused && conn->blocked == 0 &&
+           sim->now_ns >= conn->wait_end_ns && conn->at_server.len > 0) {
         struct sim_args args;
         struct sim_reply reply;
         reply.len = 0; /* Clearing the whole buffer would slow the swarm down. */
@@ -489,6 +510,8 @@ void sim_net_serve(struct sim *sim, struct sim_conn *conn)
         if (used == 0 || used == SIZE_MAX)
             return;
         enum sim_command command = execute(sim, conn, &args, &reply);
+        if (command == SIM_WAIT && reply.data[0] == ':')
+            apply_wait_arguments(sim, conn, &args, &reply);
         sim_hash_event(sim, (uint64_t)command, conn->node,
                        reply.len > 1 ? (uint64_t)(unsigned char)reply.data[1] : 0);
         sim_trace_command(sim, conn, &args, &reply);
