@@ -112,15 +112,17 @@ START_TEST(test_batched_renewal_waits_for_a_connection)
 END_TEST
 
 /* INFO fails in the first handshakes. The run ID then arrives during an extend, in a sample
- * or on a second WAIT connection. */
+ * or on a second WAIT connection. The first one is replaced, but only after that extend. */
 START_TEST(test_late_run_id_is_not_taken_for_a_restart)
 {
     struct sim *sim = create_replicated_node(1, 0, 101);
     struct sim_lock *lock;
+    uint64_t writer_id;
 
     sim_set_error(sim, 0, SIM_INFO_SERVER, "ERR try again");
     sim_start_client(sim, 0);
-    lock = sim_lock_now(sim, 0, "k", 10000);
+    lock = scenario_hold_renewed(sim, 0, 10000);
+    writer_id = sim_conn_of(sim, 0, 1)->id;
     sim_heal(sim);
     sim_run(sim, _i == 0 ? 900 * SIM_MS : 0);
     sim_trigger(sim, 0, 0, SIM_WAIT, 1, SIM_DELAY_REPLY);
@@ -128,9 +130,11 @@ START_TEST(test_late_run_id_is_not_taken_for_a_restart)
     if (_i == 1)
         ck_assert_int_eq(sim_try(sim, 0, "second", 10000), REDLOCK_OK);
     sim_run(sim, 200 * SIM_MS);
+    ck_assert_uint_eq(sim_conn_of(sim, 0, 1)->id, writer_id);
     sim_deliver(sim, 0, 0);
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
     sim_run(sim, 2 * SIM_S);
+    ck_assert_uint_ne(sim_conn_of(sim, 0, 1)->id, writer_id);
     ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
     scenario_end(sim);
 }
@@ -149,6 +153,79 @@ START_TEST(test_wait_connection_reveals_a_promotion)
     ck_assert_int_eq(sim_try(sim, 0, "k", 10000), REDLOCK_NO_QUORUM);
     ck_assert_int_eq(scenario_health(sim, 0, 0).can_vote, 0);
     scenario_end(sim);
+}
+END_TEST
+
+/* The server loses the key while the reply to WAIT is on its way. Only the main connection sees
+ * the restart, when it reconnects, or in case 1 the promotion, in a sample. */
+START_TEST(test_busy_wait_connection_to_an_earlier_run_is_closed)
+{
+    struct sim_config config = sim_defaults(1, 1, scenario_seed(1));
+    struct redlock__lease_config options = sim_lock_config(60000);
+    struct sim_lock *lock;
+    struct sim *sim;
+    uint64_t writer_id;
+
+    config.replicas = 1;
+    config.node_timeout_ms = config.response_timeout_ms = config.connect_timeout_ms = 10000;
+    sim = scenario_with(&config);
+    (void)scenario_hold_key(sim, 0, "other", 60000); /* It keeps the client sampling. */
+    sim_trigger(sim, 0, 0, SIM_WAIT, 1, SIM_DELAY_REPLY);
+    lock = sim_acquire(sim, 0, "k", &options, NULL);
+    sim_run(sim, 10 * SIM_MS);
+    writer_id = sim_conn_of(sim, 0, 1)->id;
+    if (_i == 0) {
+        sim_server_start(&sim->servers[0], sim->now_ns);
+        sim_trigger(sim, 0, 0, SIM_TIME, 1, SIM_CUT_AT_REQUEST);
+    } else {
+        sim_server_promote(&sim->servers[0]);
+    }
+    sim_set_other_owner(sim, 0, "k", 0);
+    sim_run(sim, 2 * SIM_S);
+    ck_assert_int_eq(lock->result, REDLOCK_BUSY);
+    ck_assert_uint_ne(sim_conn_of(sim, 0, 1)->id, writer_id);
+    ck_assert_uint_le(sim_stats(sim, 0).disconnects, 1);
+    sim_free(sim);
+}
+END_TEST
+
+/* INFO replication fails on the main connection, or in case 1 on the WAIT connection. */
+START_TEST(test_unknown_promotion_is_not_taken_for_a_new_one)
+{
+    struct sim *sim = create_replicated_node(1, 0, 1);
+
+    sim_server_promote(&sim->servers[0]);
+    sim_set_error(sim, 0, SIM_INFO_REPLICATION, _i == 0 ? "ERR try again" : NULL);
+    sim_start_client(sim, 0);
+    scenario_connect(sim);
+    sim_set_error(sim, 0, SIM_INFO_REPLICATION, _i == 1 ? "ERR try again" : NULL);
+    ck_assert_int_eq(sim_try(sim, 0, "k", 10000), REDLOCK_OK);
+    ck_assert_uint_eq(sim_stats(sim, 0).disconnects, 0);
+    scenario_end(sim);
+}
+END_TEST
+
+/* The client has read the reply to its SET when it stalls. The reply to WAIT then stays unread
+ * until the Sentinels have confirmed the primary. */
+START_TEST(test_grant_does_not_time_out_while_replies_are_paused)
+{
+    struct sim_config config = sim_defaults(1, 1, scenario_seed(1));
+    struct redlock__lease_config options = sim_lock_config(60000);
+    struct sim_lock *lock;
+    struct sim *sim;
+
+    config.replicas = 1;
+    config.topology.sentinels = 3;
+    sim = scenario_with(&config);
+    sim_trigger(sim, 0, SIM_MEMBER, SIM_WAIT, 1, SIM_DELAY_REPLY);
+    lock = sim_acquire(sim, 0, "k", &options, NULL);
+    sim_run(sim, 10 * SIM_MS);
+    sim_pause_client(sim, 0);
+    sim_deliver(sim, 0, SIM_MEMBER);
+    sim_run(sim, 2 * REDLOCK__IDLE_CLIENT_MS * SIM_MS);
+    sim_resume_client(sim, 0);
+    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
+    scenario_release_and_end(sim, lock);
 }
 END_TEST
 
@@ -323,6 +400,9 @@ int main(void)
     tcase_add_test(t, test_batched_renewal_waits_for_a_connection);
     tcase_add_test(t, test_wait_connection_reveals_a_promotion);
     tcase_add_loop_test(t, test_late_run_id_is_not_taken_for_a_restart, 0, 2);
+    tcase_add_loop_test(t, test_busy_wait_connection_to_an_earlier_run_is_closed, 0, 2);
+    tcase_add_loop_test(t, test_unknown_promotion_is_not_taken_for_a_new_one, 0, 2);
+    tcase_add_test(t, test_grant_does_not_time_out_while_replies_are_paused);
     tcase_add_test(t, test_refused_wait_connection_is_reported);
     tcase_add_loop_test(t, test_failed_renewal_skips_the_backoff_of_its_wait_connection, 0, 10);
     tcase_add_test(t, test_wait_for_a_lock_that_became_free_reports_a_refused_wait_connection);
