@@ -273,6 +273,21 @@ START_TEST(test_giving_up_seals_an_open_round)
 }
 END_TEST
 
+/* Three nodes have replied, but one is young. In case 1, another has refused. */
+START_TEST(test_giving_up_never_wins_but_keeps_a_refusal)
+{
+    struct redlock__round round;
+
+    redlock__round_begin(&round, 3, all_nodes(5), all_nodes(5), 1);
+    round.young = 0x01;
+    ck_assert(!redlock__round_vote(&round, 0x03, REDLOCK_VOTE_OURS));
+    ck_assert(
+        !redlock__round_vote(&round, 0x04, _i == 1 ? REDLOCK_VOTE_OTHER_OWNER : REDLOCK_VOTE_OURS));
+    ck_assert(redlock__round_give_up(&round));
+    ck_assert_int_eq(round.verdict, _i == 1 ? REDLOCK__ROUND_BUSY : REDLOCK__ROUND_NO_QUORUM);
+}
+END_TEST
+
 START_TEST(test_older_nodes_overrule_a_young_majority_as_soon_as_possible)
 {
     struct redlock__round round;
@@ -314,6 +329,7 @@ int main(void)
     tcase_add_test(single, test_withdrawn_vote_does_not_count);
     tcase_add_test(single, test_skipped_nodes_count_as_failed);
     tcase_add_test(single, test_giving_up_seals_an_open_round);
+    tcase_add_loop_test(single, test_giving_up_never_wins_but_keeps_a_refusal, 0, 2);
     tcase_add_test(single, test_older_nodes_overrule_a_young_majority_as_soon_as_possible);
     tcase_add_test(single, test_too_few_pending_nodes_fail_immediately);
 
