@@ -523,7 +523,8 @@ START_TEST(test_release_is_given_up_after_three_seconds)
     driver_start(&driver, releasing_commands[0].args);
     driver_expect(&driver, "started");
     virtual_time_stop();
-    servers_command(0, "CONFIG", "SET", "min-replicas-to-write", "1", NULL);
+    /* A replica refuses the release. Redis 6.0 would let a script bypass min-replicas-to-write. */
+    servers_command(0, "REPLICAOF", "127.0.0.1", "1", NULL);
     sent = count_releases(node);
     kill(driver.pid, SIGTERM);
     WAIT_UNTIL(count_releases(node) > sent);
