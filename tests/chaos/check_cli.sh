@@ -249,6 +249,13 @@ diff summary out
 exits 0 harness check --json "$history"
 printed '"verdict": ?"pass"'
 
+begin_step "a run does not share the default directory of another that began in the same second"
+mkdir defaults
+now=$(date +%s)
+seq -f @%.0f "$now" $((now + 600)) | date -f - +defaults/redlock-chaos-%Y%m%d-%H%M%S | xargs mkdir -p
+(cd defaults && exits 0 run_locally ../short.json)
+[[ $(find defaults -name report.json) == defaults/redlock-chaos-*-*-2/report.json ]]
+
 begin_step "a low soft limit on descriptors"
 (ulimit -Sn 24 && exits 0 run_locally --nodes 3 --out descriptors short.json)
 

@@ -384,15 +384,32 @@ static bool is_empty_directory(const char *path)
     return empty;
 }
 
-int suite_begin(const struct args *args, struct output *output)
+/* Create a directory that is named after the time, with a number if another run has taken that
+ * name. Returns false and sets errno on failure. */
+static bool create_default_directory(char *path, size_t size)
 {
     time_t now = time(NULL);
     struct tm local;
+    size_t length = strftime(path, size, "redlock-chaos-%Y%m%d-%H%M%S", localtime_r(&now, &local));
 
-    (void)strftime(output->default_path, sizeof output->default_path, "redlock-chaos-%Y%m%d-%H%M%S",
-                   localtime_r(&now, &local));
-    output->path = args->out != NULL ? args->out : output->default_path;
-    output->created = mkdir(output->path, 0777) == 0;
+    for (unsigned number = 2; mkdir(path, 0777) != 0; number++) {
+        if (errno != EEXIST)
+            return false;
+        (void)snprintf(path + length, size - length, "-%u", number);
+    }
+    return true;
+}
+
+int suite_begin(const struct args *args, struct output *output)
+{
+    if (args->out != NULL) {
+        output->path = args->out;
+        output->created = mkdir(args->out, 0777) == 0;
+    } else {
+        output->path = output->default_path;
+        output->created =
+            create_default_directory(output->default_path, sizeof output->default_path);
+    }
     if (!output->created && errno != EEXIST) {
         warnx("%s: %s; choose another --out", output->path, strerror(errno));
         return EX_SOFTWARE;
