@@ -75,6 +75,8 @@ CASES = [
     Case("leaked-descriptors", "leaked-descriptors", 1, REPEATED_LOCKS, "fail", "leaks"),
     Case("random-tokens", "random-tokens", 1, REPEATED_LOCKS, "unsafe", "fencing_order"),
     Case("plain-del", "plain-del", 1, LATE_RELEASE, "unsafe", "mutex"),
+    Case("hash-keys", "hash-keys", 3, CONTENTION, "pass", "mutex"),
+    Case("shared-hash", "shared-hash", 3, scripted(acquire("a"), acquire("b", "any")), "unsafe", "mutex"),
     Case("redsync", "redsync", 5, CONTENTION, "pass", "validity"),
     Case("rueidislock", "rueidislock", 1, CONTENTION, "pass", "mutex"),
     Case("redsync-empty-restart", "redsync", 5, EMPTY_RESTART, "unsafe", "mutex"),

@@ -68,6 +68,26 @@ static bool is_quorum(const struct trial *trial, uint32_t nodes)
     return (unsigned)__builtin_popcount(nodes) > trial->node_count / 2;
 }
 
+/* A client that stores another type would get WRONGTYPE from a rival's key. That looks like a
+ * refusal, even if the client never checks for an owner. */
+void require_string_key(struct trial *trial, uint32_t nodes)
+{
+    FOR_EACH_NODE(node, nodes)
+    {
+        redisReply *type = query_key(trial, node, "TYPE");
+
+        if (type != NULL && type->type == REDIS_REPLY_STATUS &&
+            find_word("string none", type->str) < 0) {
+            trial->candidate->stores_other_type = true;
+            trial_give_up(trial,
+                          "The key is a %s, but a rival can only be a string; use "
+                          "`redlock-chaos run --client` instead.",
+                          type->str);
+        }
+        freeReplyObject(type);
+    }
+}
+
 void place_rival(struct trial *trial, uint32_t nodes)
 {
     int ttl_ms = (int)trial_get_ms(trial->step, "ttl", RIVAL_TTL_MS);

@@ -4,6 +4,9 @@
 
 #include "chaos/grade/trial.h"
 
+/* End the trial as inconclusive if the lock's key is not a string, as a rival's is. */
+void require_string_key(struct trial *trial, uint32_t nodes);
+
 /* Write another owner's key to `nodes`, as if any earlier key had expired. */
 void place_rival(struct trial *trial, uint32_t nodes);
 

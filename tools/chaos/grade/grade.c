@@ -124,6 +124,10 @@ static json_t *grade_rule(struct candidate *candidate, const json_t *rule)
         doc_set(result, "verdict", json_string("inconclusive"));
         doc_set(result, "finding",
                 json_string("The rule was not tested, because the adapter failed earlier."));
+    } else if (candidate->stores_other_type && steps_need_rival(rule)) {
+        doc_set(result, "verdict", json_string("inconclusive"));
+        doc_set(result, "finding",
+                json_string("The rule was not tested, because the lock's key is not a string."));
     } else if (!subprocess_interrupted()) {
         steps_run(candidate, rule, result);
     }

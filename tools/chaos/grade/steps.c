@@ -433,29 +433,65 @@ static bool learn_keys(struct trial *trial, const char *name)
     return true;
 }
 
+/* Perform steps that are not part of the rule, and free them. */
+static void run_setup(struct trial *trial, json_t *steps)
+{
+    run_sequence(trial, steps);
+    json_decref(steps);
+}
+
+static void acquire_for_setup(struct trial *trial)
+{
+    run_setup(trial, json_pack("[{s:s, s:s, s:s}]", "do", "acquire", "ttl", "1m", "wait", "5s"));
+}
+
+static void release_for_setup(struct trial *trial)
+{
+    run_setup(trial, json_pack("[{s:s}]", "do", "release"));
+}
+
 /* Lock and unlock once. That opens the connections, and shows what the client adds to the name of
  * a lock on each node. Then choose a lock that no earlier step has used. The release's key takes
  * precedence, because an acquire may begin with another key, such as a fencing counter. */
 static void warm_up(struct trial *trial)
 {
-    json_t *acquire = json_pack("[{s:s, s:s, s:s}]", "do", "acquire", "ttl", "1m", "wait", "5s");
-    json_t *release = json_pack("[{s:s}]", "do", "release");
     char name[TRIAL_NAME_SIZE];
 
     (void)snprintf(name, sizeof name, "job-%u", ++trial->candidate->locks);
     (void)snprintf(trial->lock_name, sizeof trial->lock_name, "warm-up-%u",
                    trial->candidate->locks);
     transcript_follow(trial->transcript, trial->lock_name);
-    run_sequence(trial, acquire);
+    acquire_for_setup(trial);
     bool known = learn_keys(trial, name);
-    run_sequence(trial, release);
+    release_for_setup(trial);
     if (!learn_keys(trial, name) && !known)
         trial_give_up(trial, "The rule was not tested, because the lock's key is unknown. The key "
                              "must contain the lock's name, and be a command's first key.");
     memcpy(trial->lock_name, name, sizeof name);
     transcript_follow(trial->transcript, name);
-    json_decref(acquire);
-    json_decref(release);
+}
+
+/* This takes a second lock, because the warm-up knows the key only after its release. */
+static void check_key_type(struct trial *trial)
+{
+    warm_up(trial);
+    acquire_for_setup(trial);
+    require_string_key(trial, FIRST_NODES(trial->node_count));
+    release_for_setup(trial);
+}
+
+bool steps_need_rival(const json_t *rule)
+{
+    json_t *step;
+    size_t i;
+
+    json_array_foreach(json_object_get(rule, "steps"), i, step)
+    {
+        if (strcmp(doc_get_text(step, "do"), "rival") == 0 ||
+            strcmp(doc_get_text(step, "between"), "rival") == 0)
+            return true;
+    }
+    return false;
 }
 
 void steps_run(struct candidate *candidate, const json_t *rule, json_t *result)
@@ -464,6 +500,8 @@ void steps_run(struct candidate *candidate, const json_t *rule, json_t *result)
     int measurements = 0;
 
     trial_start(&trial, candidate, rule, result);
+    if (trial_is_active(&trial) && steps_need_rival(rule))
+        check_key_type(&trial);
     /* A rule with "between" is repeated for each gap between two commands of its call. Any rule is
      * repeated after an imprecise measurement, but a failure ends the trial. */
     trial.position = 2;

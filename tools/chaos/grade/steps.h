@@ -4,6 +4,9 @@
 
 #include "chaos/grade/trial.h"
 
+/* Return true if a step of the rule writes another owner's key. */
+bool steps_need_rival(const json_t *rule);
+
 /* Test a client against one rule, on the main thread. Adds "verdict" to `result` unless the program
  * is interrupted, and the finding and its evidence unless the client passes. */
 void steps_run(struct candidate *candidate, const json_t *rule, json_t *result);

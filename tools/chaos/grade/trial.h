@@ -22,9 +22,10 @@ struct candidate {
     struct db *db;
     char *const *argv; /* of an adapter, or NULL for libredlock */
     struct client_info info;
-    bool strict;    /* libredlock with a quarantine and fencing */
-    bool broken;    /* The adapter has crashed, hung or broken the protocol. */
-    unsigned locks; /* the number of lock names used so far */
+    bool strict;            /* libredlock with a quarantine and fencing */
+    bool broken;            /* The adapter has crashed, hung or broken the protocol. */
+    bool stores_other_type; /* Its keys are not strings, so no rival can imitate them. */
+    unsigned locks;         /* the number of lock names used so far */
 };
 
 struct trial {
