@@ -177,6 +177,28 @@ printed "^skipped: kill-majority: .*only network and client faults"
 [ ! -e unused ]
 [ -z "$(ls tmp)" ]
 
+begin_step "a mistake in the rules of grade starts nothing"
+mkdir -p edited/bin
+cp "$chaos" edited/bin
+cp -rL "${chaos%/*}/../lib" "${chaos%/*}/../share" edited
+edit_rules() { sed "$1" "$root/tools/chaos/grade/rules.json" >edited/share/redlock/rules.json; }
+rejects_rules() { # rejects_rules SED_SCRIPT PATTERN
+    edit_rules "$1"
+    chaos=edited/bin/redlock-chaos rejects "rules.json: $2" grade --server /nosuch --out unused
+}
+rejects_rules 's/"needs": "renewal"/"needs": "extend renews"/' 'rule "renewal-checks-owner": needs: .*"renews"'
+rejects_rules 's/"needs": "renewal"/"need": "renewal"/' 'rule "renewal-checks-owner": need: unknown field'
+rejects_rules 's/"result": "fail"/"result": "failed"/' 'rule "exclusive-acquire": steps.1..result: .*"failed"'
+rejects_rules 's/"result": "fail"/"results": "fail"/' 'rule "exclusive-acquire": steps.1..results: unknown field'
+rejects_rules 's/"check-ttl"/"check-tll"/' 'rule "key-ttl": steps.1..do: .*"check-tll".* check-fence$'
+rejects_rules 's/"between": "rival"/"between": "release"/' 'rule "atomic-acquire": steps.3..between: .*"release"'
+rejects_rules 's/"ttl": "20s"/"ttl": "20"/' 'rule "validity-elapsed": ttl: "20": .*unit'
+rejects_rules 's/"by": "200ms"/"by": 200/' 'rule "minority-errors": steps.1..by: expected a string'
+rejects_rules 's/"overlap"/"middle"/' 'rule "majority-quorum": steps.0..nodes: .*"middle"'
+rejects_rules 's/\[1, 2\]/[1, 6]/' 'rule "minority-errors": steps.0..nodes: .*from 1 to 5'
+rejects_rules '3s/,$//' 'line 4, column'
+[ ! -e unused ]
+
 begin_step "unusable output directories"
 mkdir full empty
 touch full/file
@@ -255,6 +277,13 @@ now=$(date +%s)
 seq -f @%.0f "$now" $((now + 600)) | date -f - +defaults/redlock-chaos-%Y%m%d-%H%M%S | xargs mkdir -p
 (cd defaults && exits 0 run_locally ../short.json)
 [[ $(find defaults -name report.json) == defaults/redlock-chaos-*-*-2/report.json ]]
+
+begin_step "a step of grade that lacks its lock or its nodes is inconclusive"
+edit_rules 's/{"do": "acquire"}, {"do": "release"}/{"do": "release"}/; s/"needs": "quorum"/"needs": ""/'
+chaos=edited/bin/redlock-chaos exits 2 harness grade release-deletes minority-errors --runtime process \
+    --out incomplete --client "'$root/tests/chaos/adapter_variants.py' one-node"
+printed 'step "release" needs a lock'
+printed '"needs" must include quorum'
 
 begin_step "a low soft limit on descriptors"
 (ulimit -Sn 24 && exits 0 run_locally --nodes 3 --out descriptors short.json)

@@ -1,11 +1,11 @@
 #include "chaos/grade/grade.h"
 
 #include <err.h>
-#include <limits.h>
 #include <string.h>
 #include <sysexits.h>
 #include <unistd.h>
 
+#include "chaos/grade/rules.h"
 #include "chaos/grade/steps.h"
 #include "chaos/report/document.h"
 #include "chaos/report/grade.h"
@@ -14,7 +14,6 @@
 #include "chaos/suite.h"
 #include "common/clock.h"
 #include "common/subprocess.h"
-#include "testkit/paths.h"
 
 enum {
     EXIT_FAIL = 1,
@@ -70,14 +69,8 @@ static void list_rules(const json_t *groups)
 /* Return the groups of rules for the caller to free, or NULL after printing an error. */
 static json_t *load_rules(const struct args *args)
 {
-    char path[PATH_MAX];
-    json_error_t error;
-    json_t *groups;
+    json_t *groups = rules_load();
 
-    (void)paths_data("rules.json", path, sizeof path);
-    groups = json_load_file(path, JSON_REJECT_DUPLICATES, &error);
-    if (groups == NULL)
-        warnx("%s: %s; reinstall libredlock", path, error.text);
     if (args->operand_count == 0)
         (void)select_rules(groups, NULL);
     for (int i = 0; groups != NULL && i < args->operand_count; i++) {

@@ -21,9 +21,7 @@ enum {
     MAX_MEASUREMENTS = 5
 };
 
-typedef void step_fn(struct trial *trial, uint32_t nodes);
-
-static step_fn *find_step(const char *name);
+static void perform_step(struct trial *trial, const char *name, uint32_t nodes);
 
 /* ---- Calls ---- */
 
@@ -82,7 +80,7 @@ static uint32_t act_between_commands(struct trial *trial, uint32_t nodes)
         if (!link_trigger_fired(trial->links[node - 1]) ||
             transcript_traffic(trial->transcript, node).answered + 1 < trial->position)
             continue;
-        find_step(doc_get_text(trial->step, "between"))(trial, NODE(node));
+        perform_step(trial, doc_get_text(trial->step, "between"), NODE(node));
         link_release(trial->links[node - 1]);
         trial->intercepted = true;
         remaining &= ~NODE(node);
@@ -321,44 +319,64 @@ static void restart_client(struct trial *trial, uint32_t nodes)
 
 /* ---- The sequence ---- */
 
-static step_fn *find_step(const char *name)
-{
-    static const struct {
-        const char *name;
-        step_fn *perform;
-    } steps[] = {
-        {"acquire", call_client},
-        {"extend", call_client},
-        {"release", call_client},
-        {"rival", place_rival},
-        {"remove-keys", remove_keys},
-        {"refuse", refuse},
-        {"partition", partition},
-        {"delay-replies", delay_replies},
-        {"reset", reset},
-        {"lose-reply", lose_reply},
-        {"heal", heal},
-        {"command", send_command},
-        {"restart-empty", restart_empty},
-        {"clock-jump", jump_clock},
-        {"restart-client", restart_client},
-        {"check-rival", check_rival},
-        {"check-granted", check_granted},
-        {"check-released", check_released},
-        {"check-expires", check_expires},
-        {"check-ttl", check_ttl},
-        {"check-new-value", check_new_value},
-        {"check-validity", check_lock_validity},
-        {"check-fresh", check_fresh},
-        {"check-renewed", check_renewed},
-        {"check-lost", check_lost},
-        {"check-fence", check_fence},
-    };
+static const struct step_type {
+    const char *name;
+    void (*perform)(struct trial *trial, uint32_t nodes);
+    bool needs_lock;
+} step_types[] = {
+    {"acquire", call_client, false},
+    {"extend", call_client, true},
+    {"release", call_client, true},
+    {"rival", place_rival, false},
+    {"remove-keys", remove_keys, false},
+    {"refuse", refuse, false},
+    {"partition", partition, false},
+    {"delay-replies", delay_replies, false},
+    {"reset", reset, false},
+    {"lose-reply", lose_reply, false},
+    {"heal", heal, false},
+    {"command", send_command, false},
+    {"restart-empty", restart_empty, false},
+    {"clock-jump", jump_clock, false},
+    {"restart-client", restart_client, false},
+    {"check-rival", check_rival, false},
+    {"check-granted", check_granted, false},
+    {"check-released", check_released, false},
+    {"check-expires", check_expires, false},
+    {"check-ttl", check_ttl, false},
+    {"check-new-value", check_new_value, false},
+    {"check-validity", check_lock_validity, true},
+    {"check-fresh", check_fresh, true},
+    {"check-renewed", check_renewed, true},
+    {"check-lost", check_lost, true},
+    {"check-fence", check_fence, true},
+    {NULL, NULL, false},
+};
 
-    for (size_t i = 0; i < sizeof steps / sizeof *steps; i++)
-        if (strcmp(steps[i].name, name) == 0)
-            return steps[i].perform;
-    abort(); /* The rules are part of the program. */
+const char *steps_list_names(char names[STEP_NAMES_SIZE], bool with_calls)
+{
+    size_t length = 0;
+
+    for (const struct step_type *type = step_types; type->name != NULL; type++)
+        if (with_calls || type->perform != call_client)
+            length += (size_t)snprintf(names + length, STEP_NAMES_SIZE - length, "%s%s",
+                                       length > 0 ? " " : "", type->name);
+    return names;
+}
+
+static void perform_step(struct trial *trial, const char *name, uint32_t nodes)
+{
+    const struct step_type *type = step_types;
+
+    while (strcmp(type->name, name) != 0) /* rules_load() has checked that it exists. */
+        type++;
+    if (type->needs_lock && trial->lock == NULL)
+        trial_give_up(trial, "The rule was not tested, because its step \"%s\" needs a lock.",
+                      name);
+    else if ((nodes & ~FIRST_NODES(trial->node_count)) != 0)
+        trial_give_up(trial, "The rule uses several nodes, so its \"needs\" must include quorum.");
+    else
+        type->perform(trial, nodes);
 }
 
 static uint32_t get_nodes(const struct trial *trial, const json_t *step)
@@ -368,9 +386,8 @@ static uint32_t get_nodes(const struct trial *trial, const json_t *step)
 
     for (size_t i = 0; i < json_array_size(list); i++)
         nodes |= NODE(json_integer_value(json_array_get(list, i)));
-    if (json_is_string(list) &&
-        !parse_node_selector(json_string_value(list), trial->node_count, &nodes))
-        abort();
+    if (json_is_string(list))
+        (void)parse_node_selector(json_string_value(list), trial->node_count, &nodes);
     return nodes;
 }
 
@@ -380,7 +397,7 @@ static void run_sequence(struct trial *trial, const json_t *steps)
 
     while (count < json_array_size(steps) && trial_is_active(trial)) {
         trial->step = json_array_get(steps, count++);
-        find_step(doc_get_text(trial->step, "do"))(trial, get_nodes(trial, trial->step));
+        perform_step(trial, doc_get_text(trial->step, "do"), get_nodes(trial, trial->step));
         trial_end_if_broken(trial);
     }
     while (count-- > 0) {

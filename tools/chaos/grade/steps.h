@@ -4,6 +4,14 @@
 
 #include "chaos/grade/trial.h"
 
+enum {
+    STEP_NAMES_SIZE = 512
+};
+
+/* Store the names of the steps, with or without the client's calls, and return `names`. Spaces
+ * separate them. */
+const char *steps_list_names(char names[STEP_NAMES_SIZE], bool with_calls);
+
 /* Return true if a step of the rule writes another owner's key. */
 bool steps_need_rival(const json_t *rule);
 

@@ -30,7 +30,7 @@ int64_t trial_get_ms(const json_t *object, const char *field, int64_t fallback)
     int64_t ms = fallback;
 
     if (text[0] != '\0' && duration_parse(text, &ms, problem) != 0)
-        abort(); /* The rules are part of the program. */
+        abort(); /* rules_load() has checked it. */
     return ms;
 }
 

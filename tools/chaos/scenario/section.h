@@ -1,6 +1,6 @@
 /*
- * Reads typed fields from one JSON object of a scenario file. A getter returns its fallback if the
- * field is absent or invalid. Only the first error is kept, so callers can check once at the end.
+ * Reads typed fields from one JSON object of a scenario or a rule. A getter returns its fallback if
+ * the field is absent or invalid. Only the first error is kept, so callers check once at the end.
  */
 #ifndef CHAOS_SCENARIO_SECTION_H
 #define CHAOS_SCENARIO_SECTION_H

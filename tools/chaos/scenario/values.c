@@ -20,7 +20,7 @@ bool parse_node_selector(const char *text, unsigned count, uint32_t *set)
     uint32_t first = FIRST_NODES(quorum);
     uint32_t last = first << (count - quorum);
     const uint32_t sets[] = {all, first, all & ~first, last, first & last};
-    int index = find_word("all majority minority other-majority overlap", text);
+    int index = find_word(NODE_SELECTORS, text);
 
     if (index >= 0)
         *set = sets[index];

@@ -7,6 +7,8 @@
 
 #define SCENARIO_MAX_DURATION_MS INT64_C(86400000)
 
+#define NODE_SELECTORS "all majority minority other-majority overlap"
+
 /* Nodes are numbered from 1. A node set is a mask in which bit 0 is node 1. */
 #define NODE(number) (UINT32_C(1) << ((number)-1))
 #define FIRST_NODES(count) ((UINT32_C(1) << (count)) - 1)
