@@ -32,7 +32,7 @@ static const char help[] =
     "\n"
     "Options that override a scenario (TIME is, for example, 500ms, 5s or 2m):\n"
     "  --nodes N            number of nodes\n"
-    "  --mode MODE          standard or strict\n"
+    "  --mode MODE          standard, or strict with fencing\n"
     "  --ttl TIME           lock TTL\n"
     "  --max-ttl TIME       maximum TTL in strict mode\n"
     "  --node-timeout TIME  timeout for each node's reply\n"
