@@ -196,6 +196,11 @@ rejects_rules 's/"ttl": "20s"/"ttl": "20"/' 'rule "validity-elapsed": ttl: "20":
 rejects_rules 's/"by": "200ms"/"by": 200/' 'rule "minority-errors": steps.1..by: expected a string'
 rejects_rules 's/"overlap"/"middle"/' 'rule "majority-quorum": steps.0..nodes: .*"middle"'
 rejects_rules 's/\[1, 2\]/[1, 6]/' 'rule "minority-errors": steps.0..nodes: .*from 1 to 5'
+rejects_rules 's/"SCRIPT FLUSH"/["SCRIPT", "FLUSH"]/' 'rule "script-flush": steps.1..command: expected a string'
+rejects_rules 's/"SCRIPT FLUSH"/"ECHO %s"/' 'rule "script-flush": steps.1..command: "ECHO %s"'
+rejects_rules 's/, "command": "SCRIPT FLUSH"//' 'rule "script-flush": steps.1..command: .*required'
+rejects_rules 's/"required"/"requried"/' 'expected .* "required"'
+rejects_rules 's/"weak", "rules"/"weak", "rulez"/' 'group "robustness": expected'
 rejects_rules '3s/,$//' 'line 4, column'
 [ ! -e unused ]
 

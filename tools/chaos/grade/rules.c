@@ -1,7 +1,9 @@
 #include "chaos/grade/rules.h"
 
+#include <ctype.h>
 #include <err.h>
 #include <limits.h>
+#include <string.h>
 
 #include "chaos/grade/steps.h"
 #include "chaos/report/document.h"
@@ -21,11 +23,20 @@ static void validate_duration(const struct section *section, const char *field)
         section_fail(section, field, "\"%.64s\": %s", text, problem);
 }
 
+/* hiredis takes the text as a format, and waits forever for the reply to an empty command. */
+static void validate_command(const struct section *step, const char *field)
+{
+    const char *text = section_string(step, field, NULL);
+
+    if (text != NULL && (!isalpha((unsigned char)text[0]) || strchr(text, '%') != NULL))
+        section_fail(step, field, "\"%.64s\": expected a Redis command without %%", text);
+}
+
 static void validate_nodes(const struct section *step)
 {
     const json_t *list = section_get(step, "nodes");
 
-    if (!json_is_array(list))
+    if (json_array_size(list) == 0)
         (void)section_choice(step, "nodes", NODE_SELECTORS);
     for (size_t i = 0; i < json_array_size(list); i++) {
         json_int_t node = json_integer_value(json_array_get(list, i));
@@ -47,6 +58,12 @@ static void validate_step(const struct section *step)
     (void)section_choice(step, "between", steps_list_names(names, false));
     (void)section_choice(step, "result", "ok fail any");
     (void)section_bool(step, "renew", false);
+    (void)section_string(step, "else", NULL);
+    if (strcmp(section_string(step, "do", ""), "command") == 0 ||
+        strcmp(section_string(step, "between", ""), "command") == 0)
+        section_require(step, "command");
+    validate_command(step, "command");
+    validate_command(step, "undo");
     validate_nodes(step);
     for (size_t i = 0; i < sizeof durations / sizeof *durations; i++)
         validate_duration(step, durations[i]);
@@ -81,8 +98,17 @@ static bool validate_groups(const json_t *groups, const char *path)
     json_t *group, *rule;
     size_t g, r;
 
+    if (strcmp(doc_get_text(json_array_get(groups, 0), "name"), "required") != 0) {
+        warnx("%s: expected an array of groups, the first with the name \"required\"", path);
+        return false;
+    }
     json_array_foreach(groups, g, group)
     {
+        if (json_array_size(json_object_get(group, "rules")) == 0) {
+            warnx("%s: group \"%s\": expected an array \"rules\"", path,
+                  doc_get_text(group, "name"));
+            return false;
+        }
         json_array_foreach(json_object_get(group, "rules"), r, rule)
         {
             validate_rule(&(struct section){.object = rule, .error = error});

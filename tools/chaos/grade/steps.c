@@ -1,5 +1,6 @@
 #include "chaos/grade/steps.h"
 
+#include <assert.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
@@ -357,10 +358,12 @@ const char *steps_list_names(char names[STEP_NAMES_SIZE], bool with_calls)
 {
     size_t length = 0;
 
-    for (const struct step_type *type = step_types; type->name != NULL; type++)
+    for (const struct step_type *type = step_types; type->name != NULL; type++) {
         if (with_calls || type->perform != call_client)
             length += (size_t)snprintf(names + length, STEP_NAMES_SIZE - length, "%s%s",
                                        length > 0 ? " " : "", type->name);
+        assert(length < STEP_NAMES_SIZE);
+    }
     return names;
 }
 
