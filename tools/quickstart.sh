@@ -134,8 +134,8 @@ if [ -n "$keep" ]; then
     echo "  tools/scripts/dev-nodes.sh stop"
 fi
 
-print_step "Run four fault-injection scenarios on temporary servers. The first partitions the network under
-the default lock, and the second shows that strict mode survives a node that loses its data.
+print_step "Run four fault-injection scenarios on temporary servers. The first partitions the network in
+standard mode, the default. The second shows that strict mode survives a node that loses its data.
 The last two are negative controls: they lack a protection, and pass only if the harness detects
 the resulting damage."
 rm -rf "$report"
