@@ -155,6 +155,7 @@ START_TEST(test_external_loop_avoids_them)
     options.external_loop = 1;
     close_standard_fds(ALL, _i);
     client = new_client(servers_uris(), 1, &options);
+    ck_assert(!TEST_ON_LINUX || redlock_fd(client) >= STANDARD_FDS);
     lock = start_acquire(client, "job", &request);
     assert_rc(run_until_done(client, lock), REDLOCK_OK);
     assert_unused(ALL, _i);
