@@ -7,6 +7,7 @@
 #include <fcntl.h>
 #include <hiredis/hiredis.h>
 #include <sys/resource.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -21,22 +22,38 @@ enum {
     ALL = (1 << STANDARD_FDS) - 1 /* A set of descriptors has one bit for each. */
 };
 
-/* When the program closes its descriptors. Most tests loop over these cases. */
+/* Most tests loop over these cases. The second is that of a system without /dev/null. */
 enum {
-    BEFOREHAND,
-    AT_THE_LAST_MOMENT, /* just before each call that opens a descriptor */
-    MOMENTS
+    WITH_PLACEHOLDERS,
+    WITHOUT_PLACEHOLDERS,
+    CASES
 };
 
 static int saved[STANDARD_FDS];
-static atomic_int closed_late; /* the set that the wrappers close */
+static atomic_int unprotected; /* the set from which the wrappers remove the placeholders */
 static atomic_bool took_standard_fd;
+static atomic_int stalled_output; /* what a write to descriptor 1 could still refer to, or -1 */
 
-static void close_set(int set)
+static bool is_placeholder(int fd)
+{
+    struct stat status;
+
+    return fstat(fd, &status) == 0 && S_ISCHR(status.st_mode);
+}
+
+static void remove_placeholders(void)
 {
     for (int fd = 0; fd < STANDARD_FDS; fd++)
-        if (set & 1 << fd)
+        if ((unprotected & 1 << fd) && is_placeholder(fd))
             (void)close(fd);
+}
+
+static void record_new_fd(int fd)
+{
+    if (fd < STANDARD_FDS)
+        took_standard_fd = true;
+    if (fd == STDOUT_FILENO && stalled_output < 0)
+        stalled_output = fcntl(fd, F_DUPFD_CLOEXEC, STANDARD_FDS);
 }
 
 /* `new_fd` is the lowest descriptor that the call has opened. */
@@ -45,10 +62,10 @@ static void close_set(int set)
     int __wrap_##name parameters;                                                                  \
     int __wrap_##name parameters                                                                   \
     {                                                                                              \
-        close_set(closed_late);                                                                    \
+        remove_placeholders();                                                                     \
         int result = __real_##name arguments;                                                      \
-        if (result >= 0 && (new_fd) < STANDARD_FDS)                                                \
-            took_standard_fd = true;                                                               \
+        if (result >= 0)                                                                           \
+            record_new_fd(new_fd);                                                                 \
         return result;                                                                             \
     }
 
@@ -63,11 +80,14 @@ static void set_up(void)
     for (int fd = 0; fd < STANDARD_FDS; fd++)
         saved[fd] = fcntl(fd, F_DUPFD_CLOEXEC, STANDARD_FDS);
     took_standard_fd = false;
+    stalled_output = -1;
 }
 
 static void tear_down(void)
 {
-    closed_late = 0;
+    unprotected = 0;
+    if (stalled_output >= 0)
+        (void)close(stalled_output);
     for (int fd = 0; fd < STANDARD_FDS; fd++) {
         (void)dup2(saved[fd], fd);
         (void)close(saved[fd]);
@@ -75,29 +95,25 @@ static void tear_down(void)
     servers_stop();
 }
 
-static void close_standard_fds(int set, int moment)
+static void close_standard_fds(int set, int variant)
 {
-    if (moment == BEFOREHAND)
-        close_set(set);
-    else
-        closed_late = set;
+    for (int fd = 0; fd < STANDARD_FDS; fd++)
+        if (set & 1 << fd)
+            (void)close(fd);
+    unprotected = variant == WITHOUT_PLACEHOLDERS ? set : 0;
 }
 
-/* Assert that the descriptors still act as closed. If they were closed beforehand, the library must
- * not have used them even briefly, because a write in that moment would reach its socket. */
-static void assert_unused(int set, int moment)
+/* Assert that each descriptor is closed or a placeholder. With placeholders, the library must not
+ * have used one even briefly, because a write in that moment could raise SIGPIPE. */
+static void assert_unused(int set, int variant)
 {
-    ck_assert_int_eq(took_standard_fd, moment == AT_THE_LAST_MOMENT);
+    ck_assert_int_eq(took_standard_fd, variant == WITHOUT_PLACEHOLDERS);
     for (int fd = 0; fd < STANDARD_FDS; fd++) {
-        struct stat status;
-        char byte = 0;
-
-        if (!(set & 1 << fd) || fstat(fd, &status) != 0)
+        if (!(set & 1 << fd) || fcntl(fd, F_GETFD) < 0)
             continue;
-        ck_assert_msg(S_ISCHR(status.st_mode), "descriptor %d is in use", fd);
+        ck_assert_msg(is_placeholder(fd), "descriptor %d is in use", fd);
         ck_assert_int_eq(fcntl(fd, F_GETFD), FD_CLOEXEC);
-        ck_assert((fd == STDIN_FILENO ? read(fd, &byte, 1) : write(fd, &byte, 1)) < 0 &&
-                  errno == EBADF);
+        ck_assert(write(fd, "", 1) < 0 && errno == EBADF);
     }
 }
 
@@ -112,14 +128,14 @@ static redlock_client *new_ready_client(void)
 /* The loop covers every combination, because a pipe takes the two lowest numbers. */
 START_TEST(test_new_client_avoids_them)
 {
-    int set = 1 + _i % ALL, moment = _i / ALL;
+    int set = 1 + _i % ALL, variant = _i / ALL;
     struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_client *client;
 
-    close_standard_fds(set, moment);
+    close_standard_fds(set, variant);
     client = new_ready_client();
     assert_rc(try_lock(client, &request), REDLOCK_OK);
-    assert_unused(set, moment);
+    assert_unused(set, variant);
     redlock_client_free(client);
 }
 END_TEST
@@ -138,6 +154,7 @@ START_TEST(test_printing_does_not_reach_a_later_connection)
     freeReplyObject(redisCommand(admin, "CLIENT KILL TYPE normal"));
     AWAIT(stats_of(client).connects > connects && is_idle_with_nodes(client, 1));
     ck_assert_int_eq(write(STDOUT_FILENO, line, sizeof line - 1), -1);
+    ck_assert_int_eq(send(stalled_output, line, sizeof line - 1, MSG_NOSIGNAL), -1);
     assert_rc(try_lock(client, &request), REDLOCK_BUSY);
     assert_unused(1 << STDOUT_FILENO, _i);
     redlock_client_free(client);
@@ -155,7 +172,6 @@ START_TEST(test_external_loop_avoids_them)
     options.external_loop = 1;
     close_standard_fds(ALL, _i);
     client = new_client(servers_uris(), 1, &options);
-    ck_assert(!TEST_ON_LINUX || redlock_fd(client) >= STANDARD_FDS);
     lock = start_acquire(client, "job", &request);
     assert_rc(run_until_done(client, lock), REDLOCK_OK);
     assert_unused(ALL, _i);
@@ -198,7 +214,7 @@ START_TEST(test_watch_avoids_them)
 }
 END_TEST
 
-/* The limit leaves room for neither end of a pipe, or in case 1 for one of them. */
+/* Above 2, the limit leaves room for neither end of a pipe, or in case 1 for one of them. */
 START_TEST(test_lack_of_a_higher_number_is_an_error)
 {
     int lowest_free = dup(saved[0]), rc;
@@ -208,14 +224,30 @@ START_TEST(test_lack_of_a_higher_number_is_an_error)
     (void)close(lowest_free);
     ck_assert_int_eq(getrlimit(RLIMIT_NOFILE, &original), 0);
     lowered = (struct rlimit){(rlim_t)(lowest_free + _i), original.rlim_max};
-    close_standard_fds(ALL, AT_THE_LAST_MOMENT);
+    close_standard_fds(ALL, WITHOUT_PLACEHOLDERS);
     ck_assert_int_eq(setrlimit(RLIMIT_NOFILE, &lowered), 0);
     rc = redlock_client_new(servers_uri(0), NULL, &client, test_error());
     ck_assert_int_eq(setrlimit(RLIMIT_NOFILE, &original), 0);
     assert_rc(rc, REDLOCK_ERR_SYSTEM);
     ck_assert_str_eq(test_error()->message, "cannot open a file descriptor: too many open files");
-    assert_unused(ALL, AT_THE_LAST_MOMENT);
+    assert_unused(ALL, WITHOUT_PLACEHOLDERS);
     ck_assert_int_eq(fcntl(lowest_free, F_GETFD), -1);
+}
+END_TEST
+
+/* Imitate a program that closes its standard output again and again. */
+static bool open_as_output(int fds[2], int source)
+{
+    fds[0] = dup2(source, STDOUT_FILENO);
+    return true;
+}
+
+START_TEST(test_tries_are_limited)
+{
+    int fds[2];
+
+    ck_assert(!redlock__open_fds(open_as_output, saved[STDOUT_FILENO], fds));
+    ck_assert_int_eq(fds[0], -1);
 }
 END_TEST
 
@@ -224,11 +256,12 @@ int main(void)
     Suite *suite = suite_create("standard descriptors");
     TCase *tcase = test_add_case(suite, "closed", set_up, tear_down);
 
-    tcase_add_loop_test(tcase, test_new_client_avoids_them, 0, MOMENTS * ALL);
-    tcase_add_loop_test(tcase, test_printing_does_not_reach_a_later_connection, 0, MOMENTS);
-    tcase_add_loop_test(tcase, test_external_loop_avoids_them, 0, MOMENTS);
-    tcase_add_loop_test(tcase, test_event_descriptor_avoids_them, 0, MOMENTS);
-    tcase_add_loop_test(tcase, test_watch_avoids_them, 0, MOMENTS);
+    tcase_add_loop_test(tcase, test_new_client_avoids_them, 0, CASES * ALL);
+    tcase_add_loop_test(tcase, test_printing_does_not_reach_a_later_connection, 0, CASES);
+    tcase_add_loop_test(tcase, test_external_loop_avoids_them, 0, CASES);
+    tcase_add_loop_test(tcase, test_event_descriptor_avoids_them, 0, CASES);
+    tcase_add_loop_test(tcase, test_watch_avoids_them, 0, CASES);
     tcase_add_loop_test(tcase, test_lack_of_a_higher_number_is_an_error, 0, 2);
+    tcase_add_test(tcase, test_tries_are_limited);
     return test_run_suite(suite);
 }
