@@ -45,7 +45,7 @@ static void process_jobs(redlock::client &client)
 static void rebuild_index(redlock::client &client)
 {
     std::atomic<bool> stop = false; // declared before the lock, so that it outlives the callback
-    auto options = redlock::lock_options().wait(redlock::forever).renew().min_validity(2s);
+    auto options = redlock::lock_options().wait(redlock::wait_forever).renew().min_validity(2s);
 
     options.on_lost([&stop](const redlock::error &cause) {
         std::cout << "Stopping: " << cause.what() << std::endl;

@@ -1,6 +1,10 @@
 /*
  * The C++ wrapper.
  */
+
+/* The header must compile after those of Qt, which define this macro. */
+#define forever for (;;)
+
 #include "redlock.hpp"
 #include "redlock_monitor.h"
 
@@ -162,7 +166,7 @@ START_TEST(test_one_of_several_locks_can_be_handed_over)
 {
     auto client = make_client();
     auto locks =
-        client.acquire_all({"b", "a"}, 10min, redlock::lock_options().wait(redlock::forever));
+        client.acquire_all({"b", "a"}, 10min, redlock::lock_options().wait(redlock::wait_forever));
     auto imported = client.take_over("b", locks[0].detach());
 
     locks.clear();
