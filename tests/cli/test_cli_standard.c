@@ -126,6 +126,17 @@ START_TEST(test_messages_about_one_server_mention_no_quorum)
 }
 END_TEST
 
+START_TEST(test_timeout_of_the_only_server_gives_its_length)
+{
+    servers_start(1);
+    REQUIRE_WRITE_PAUSE(0);
+    driver_set_nodes(servers_uris(), 1);
+    (void)servers_command(0, "CLIENT", "PAUSE", "600000", "WRITE", NULL);
+    ck_assert_int_eq(RUN(&driver, "acquire", "--node-timeout", "25ms", "k"), NO_QUORUM);
+    driver_assert_output(&driver, ": no reply within 25 ms");
+}
+END_TEST
+
 /* ---- without scripts ----------------------------------------------------- */
 
 static void start_three(void)
@@ -207,6 +218,7 @@ int main(void)
     tcase_add_test(tcase, test_one_replica_among_five_causes_a_warning);
     tcase_add_test(tcase, test_release_after_a_loss_deletes_the_key);
     tcase_add_test(tcase, test_messages_about_one_server_mention_no_quorum);
+    tcase_add_test(tcase, test_timeout_of_the_only_server_gives_its_length);
     tcase_add_loop_test(tcase, test_run_renews_natively_without_scripts, 0, 2);
     tcase_add_test(tcase, test_run_refuses_a_lock_that_it_cannot_renew);
     driver_use(REDLOCK_CLI_PATH);
