@@ -17,6 +17,7 @@ target_link_options(test_integration_helpers INTERFACE
     "LINKER:--wrap=redlock__clock_ns,--wrap=redlock__watch_poll")
 target_link_options(test_integration_outputs PRIVATE "LINKER:--wrap=malloc,--wrap=calloc")
 target_link_options(test_integration_descriptors PRIVATE
-    "LINKER:--wrap=socket,--wrap=epoll_create1,--wrap=pipe,--wrap=pipe2")
+    "LINKER:--wrap=socket,--wrap=epoll_create1,--wrap=pipe,--wrap=pipe2,--wrap=open,--wrap=open64"
+    "LINKER:--wrap=getaddrinfo,--wrap=redlock__tls_new")
 target_link_options(test_integration_errors PRIVATE "LINKER:--wrap=calloc")
 target_link_options(test_integration_system_calls PRIVATE "LINKER:--wrap=send,--wrap=syscall")

@@ -6,6 +6,8 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <hiredis/hiredis.h>
+#include <netdb.h>
+#include <string.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -13,7 +15,9 @@
 
 #include "async.h"
 #include "locking.h"
+#include "os/resolver.h"
 #include "os/system.h"
+#include "os/tls.h"
 #include "servers.h"
 #include "support.h"
 
@@ -22,7 +26,7 @@ enum {
     ALL = (1 << STANDARD_FDS) - 1 /* A set of descriptors has one bit for each. */
 };
 
-/* Most tests loop over these cases. The second is that of a system without /dev/null. */
+/* Most tests loop over these cases. In the second, the program closes the placeholders too. */
 enum {
     WITH_PLACEHOLDERS,
     WITHOUT_PLACEHOLDERS,
@@ -32,6 +36,7 @@ enum {
 static int saved[STANDARD_FDS];
 static atomic_int unprotected; /* the set from which the wrappers remove the placeholders */
 static atomic_bool took_standard_fd;
+static atomic_bool lacks_dev_null;
 static atomic_int stalled_output; /* what a write to descriptor 1 could still refer to, or -1 */
 
 static bool is_placeholder(int fd)
@@ -74,6 +79,35 @@ WRAP(epoll_create1, (int flags), (flags), result)
 WRAP(pipe, (int *fds), (fds), fds[0])
 WRAP(pipe2, (int *fds, int flags), (fds, flags), fds[0])
 
+/* Return the number that the next descriptor will get. */
+static int find_lowest_free_fd(void)
+{
+    int fd = 0;
+
+    while (fcntl(fd, F_GETFD) >= 0)
+        fd++;
+    return fd;
+}
+
+/* The C library and OpenSSL open descriptors inside these calls, and close them again. */
+WRAP(getaddrinfo,
+     (const char *host, const char *port, const struct addrinfo *hints, struct addrinfo **found),
+     (host, port, hints, found), find_lowest_free_fd())
+WRAP(redlock__tls_new,
+     (const struct redlock__tls_settings *settings, struct redlock__tls **tls,
+      redlock_error *error),
+     (settings, tls, error), find_lowest_free_fd())
+
+int __wrap_open(const char *path, int flags, ...);
+int __wrap_open64(const char *path, int flags, ...) __attribute__((alias("__wrap_open")));
+
+int __wrap_open(const char *path, int flags, ...)
+{
+    if (lacks_dev_null && strcmp(path, "/dev/null") == 0)
+        path = "/dev/null/missing";
+    return openat(AT_FDCWD, path, flags, 0600);
+}
+
 static void set_up(void)
 {
     servers_start(1);
@@ -86,6 +120,7 @@ static void set_up(void)
 static void tear_down(void)
 {
     unprotected = 0;
+    lacks_dev_null = false;
     if (stalled_output >= 0)
         (void)close(stalled_output);
     for (int fd = 0; fd < STANDARD_FDS; fd++) {
@@ -137,6 +172,53 @@ START_TEST(test_new_client_avoids_them)
     assert_rc(try_lock(client, &request), REDLOCK_OK);
     assert_unused(set, variant);
     redlock_client_free(client);
+}
+END_TEST
+
+/* As in a chroot. The placeholders must behave like a read-only /dev/null. */
+START_TEST(test_placeholders_do_not_need_dev_null)
+{
+    int set = _i;
+    char byte = 0;
+
+    lacks_dev_null = true;
+    close_standard_fds(set, WITH_PLACEHOLDERS);
+    redlock_client_free(new_ready_client());
+    for (int fd = 0; fd < STANDARD_FDS; fd++) {
+        if (!(set & 1 << fd))
+            continue;
+        ck_assert_int_eq(fcntl(fd, F_GETFD), FD_CLOEXEC);
+        ck_assert(write(fd, &byte, 1) < 0 && errno == EBADF);
+        ck_assert_int_eq(read(fd, &byte, 1), 0);
+    }
+}
+END_TEST
+
+START_TEST(test_resolver_avoids_them)
+{
+    struct redlock__endpoint endpoint = {.host = "localhost", .port = 6379};
+    struct redlock__addresses found;
+    struct redlock__lookup *lookup;
+    const char *error;
+
+    close_standard_fds(ALL, WITH_PLACEHOLDERS);
+    lookup = redlock__lookup_new(&endpoint, -1);
+    AWAIT(redlock__lookup_result(lookup, &found, &error));
+    ck_assert_uint_gt(found.count, 0);
+    assert_unused(ALL, WITH_PLACEHOLDERS);
+    redlock__lookup_free(lookup);
+}
+END_TEST
+
+START_TEST(test_openssl_avoids_them)
+{
+    const char *uri = "rediss://127.0.0.1:1";
+
+    if (!REDLOCK__HAS_TLS)
+        SKIP("built without TLS");
+    close_standard_fds(ALL, WITH_PLACEHOLDERS);
+    redlock_client_free(client_of(&uri, 1, TOLERANT_MS));
+    assert_unused(ALL, WITH_PLACEHOLDERS);
 }
 END_TEST
 
@@ -217,11 +299,10 @@ END_TEST
 /* Above 2, the limit leaves room for neither end of a pipe, or in case 1 for one of them. */
 START_TEST(test_lack_of_a_higher_number_is_an_error)
 {
-    int lowest_free = dup(saved[0]), rc;
+    int lowest_free = find_lowest_free_fd(), rc;
     struct rlimit original, lowered;
     redlock_client *client;
 
-    (void)close(lowest_free);
     ck_assert_int_eq(getrlimit(RLIMIT_NOFILE, &original), 0);
     lowered = (struct rlimit){(rlim_t)(lowest_free + _i), original.rlim_max};
     close_standard_fds(ALL, WITHOUT_PLACEHOLDERS);
@@ -257,6 +338,9 @@ int main(void)
     TCase *tcase = test_add_case(suite, "closed", set_up, tear_down);
 
     tcase_add_loop_test(tcase, test_new_client_avoids_them, 0, CASES * ALL);
+    tcase_add_loop_test(tcase, test_placeholders_do_not_need_dev_null, 1, ALL + 1);
+    tcase_add_test(tcase, test_resolver_avoids_them);
+    tcase_add_test(tcase, test_openssl_avoids_them);
     tcase_add_loop_test(tcase, test_printing_does_not_reach_a_later_connection, 0, CASES);
     tcase_add_loop_test(tcase, test_external_loop_avoids_them, 0, CASES);
     tcase_add_loop_test(tcase, test_event_descriptor_avoids_them, 0, CASES);
