@@ -276,6 +276,40 @@ START_TEST(incompatible_override_skips_the_scenario)
 }
 END_TEST
 
+static const struct {
+    const char *name;
+    int node_timeout_ms;
+    bool is_skipped;
+} short_timeouts[] = {
+    {"validity", 50, true},
+    {"validity", 51, false},
+    {"delay", 60, true}, /* Its delay and jitter of 15 ms each apply in both directions. */
+    {"delay", 61, false},
+};
+
+START_TEST(node_timeout_within_a_delay_skips_the_scenario)
+{
+    struct scenario_overrides overrides = {.node_timeout_ms = short_timeouts[_i].node_timeout_ms};
+    struct catalog catalog = {0};
+
+    ck_assert(catalog_add(&catalog, short_timeouts[_i].name, &overrides));
+    ck_assert_int_eq(catalog.entries[0].scenario->skip_reason[0] != '\0',
+                     short_timeouts[_i].is_skipped);
+    catalog_free(&catalog);
+}
+END_TEST
+
+START_TEST(slow_minority_or_intended_outage_skips_nothing)
+{
+    struct scenario *scenario =
+        parse(STEPS("{'do': 'delay', 'nodes': 'minority', 'by': '50ms'}," DELAY("'1s'")),
+              &(struct scenario_overrides){.node_timeout_ms = 20});
+
+    ck_assert_str_eq(scenario->skip_reason, "");
+    scenario_free(scenario);
+}
+END_TEST
+
 static const struct scenario_overrides builtin_overrides[] = {
     {0},
     {.nodes = 1},
@@ -325,6 +359,9 @@ int main(void)
     tcase_add_loop_test(tcase, override_is_noted_only_if_it_changes_a_setting, 0, LENGTH(changes));
     tcase_add_test(tcase, for_each_repeats_its_steps);
     tcase_add_loop_test(tcase, incompatible_override_skips_the_scenario, 0, LENGTH(skipped_files));
+    tcase_add_loop_test(tcase, node_timeout_within_a_delay_skips_the_scenario, 0,
+                        LENGTH(short_timeouts));
+    tcase_add_test(tcase, slow_minority_or_intended_outage_skips_nothing);
     tcase_add_loop_test(tcase, builtin_scenarios_are_valid_with_overrides, 0,
                         LENGTH(builtin_overrides));
     suite_add_tcase(suite, tcase);
