@@ -80,8 +80,8 @@ void require_string_key(struct trial *trial, uint32_t nodes)
             find_word("string none", type->str) < 0) {
             trial->candidate->stores_other_type = true;
             trial_give_up(trial,
-                          "The key is a %s, but rivals are strings; use "
-                          "`redlock-chaos run smoke --client COMMAND`.",
+                          "The key is a %s, but rivals are strings; let the adapter omit VALUE, "
+                          "and use `redlock-chaos run smoke --client COMMAND`.",
                           type->str);
         }
         freeReplyObject(type);
