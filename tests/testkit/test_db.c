@@ -318,7 +318,7 @@ static void check_packet_drop(void)
     if (!db_can_drop(db)) {
         ck_assert_int_eq(db_drop(db, 1, true), -1);
         assert_contains(db_error(db), "root");
-        return;
+        SKIP("dropping packets needs root and a network namespace; only the refusal was tested");
     }
     context = db_connect(db, 1, 300);
     ck_assert_ptr_nonnull(context);
