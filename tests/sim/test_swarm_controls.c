@@ -43,6 +43,7 @@ static enum defect {
     TAKES_A_REFUSAL_FOR_AN_ERROR,
     IGNORES_OTHER_THREADS,
     ASSUMES_AN_OWNER,
+    EXPECTS_A_SET_FOREVER,
     CORRUPTS_A_LEASE,
     CORRUPTS_A_CLAIM,
     CORRUPTS_A_KEY
@@ -69,7 +70,9 @@ typedef int64_t handshake_fn(const struct redlock__monitor *monitor, uint32_t vo
                              int64_t now_ns);
 typedef void afresh_fn(struct redlock__pool *pool, int64_t now_ns);
 typedef void reason_fn(struct redlock__lease *lease, int reason);
+typedef void expire_fn(struct redlock__claim *claim, int64_t now_ns);
 
+expire_fn __real_redlock__claim_expire_dropped_sets, __wrap_redlock__claim_expire_dropped_sets;
 reason_fn __real_redlock__lease_set_reason, __wrap_redlock__lease_set_reason;
 deadline_fn __real_redlock__lease_handle_deadline, __wrap_redlock__lease_handle_deadline;
 restarted_fn __real_redlock__monitor_restarted_nodes, __wrap_redlock__monitor_restarted_nodes;
@@ -222,6 +225,12 @@ void __wrap_redlock__lease_set_reason(struct redlock__lease *lease, int reason)
         __real_redlock__lease_set_reason(lease, defect == ASSUMES_AN_OWNER ? REDLOCK_BUSY : reason);
 }
 
+void __wrap_redlock__claim_expire_dropped_sets(struct redlock__claim *claim, int64_t now_ns)
+{
+    if (defect != EXPECTS_A_SET_FOREVER)
+        __real_redlock__claim_expire_dropped_sets(claim, now_ns);
+}
+
 START_TEST(test_finds_a_delete_before_the_reported_deadline)
 {
     defect = FORGETS_REPORTED_DEADLINE;
@@ -252,6 +261,16 @@ START_TEST(test_finds_a_client_that_never_recovers)
 
     defect = NEVER_ACCEPTS_A_MARKER;
     swarm_assert_violation(SIM_CHECK_RECOVERY, control);
+}
+END_TEST
+
+START_TEST(test_finds_a_lock_that_never_regains_a_node)
+{
+    struct swarm_control control = {.topology =
+                                        _i == 0 ? SWARM_STANDALONE : SWARM_SENTINEL_OR_CLUSTER};
+
+    defect = EXPECTS_A_SET_FOREVER;
+    ck_assert_uint_le(swarm_assert_violation(SIM_CHECK_REJOIN, control), DEFAULT_SEEDS);
 }
 END_TEST
 
@@ -446,6 +465,7 @@ int main(void)
     tcase_add_test(t, test_finds_a_ticket_revived_by_a_snapshot);
     tcase_add_test(t, test_finds_an_extend_that_needs_the_fastest_nodes);
     tcase_add_test(t, test_finds_a_client_that_never_recovers);
+    tcase_add_loop_test(t, test_finds_a_lock_that_never_regains_a_node, 0, 2);
     tcase_add_test(t, test_finds_a_lock_beyond_its_maximum_hold);
     tcase_add_test(t, test_finds_a_second_owner_after_an_ignored_promotion);
     tcase_add_loop_test(restarts, test_finds_a_mishandled_restart, 0,

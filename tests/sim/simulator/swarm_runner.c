@@ -23,6 +23,7 @@ enum {
 
 struct totals {
     uint64_t seeds, failures, acquired, extended, faults, replacements, redirections, shared_waits;
+    uint64_t outwaited_sets;
     uint64_t applied[SIM_CHECK_COUNT], waived[SIM_CHECK_COUNT];
 };
 
@@ -63,6 +64,7 @@ static void run_seed(uint64_t seed, const struct swarm_control *control, struct 
     totals->faults += result.faults;
     totals->redirections += result.redirections;
     totals->shared_waits += result.shared_waits;
+    totals->outwaited_sets += result.outwaited_set;
     totals->replacements += result.replacements;
     for (uint32_t i = 0; i < SIM_CHECK_COUNT; i++) {
         totals->applied[i] += result.applied >> i & 1;
@@ -75,9 +77,10 @@ static void print_totals(const struct totals *totals)
     fprintf(stderr,
             "%" PRIu64 " seeds, %" PRIu64 " failed; %" PRIu64 " acquires, %" PRIu64
             " extends, %" PRIu64 " faults, %" PRIu64 " replacements, %" PRIu64
-            " redirections, %" PRIu64 " shared WAITs\n",
+            " redirections, %" PRIu64 " shared WAITs, %" PRIu64 " waits for a dropped SET\n",
             totals->seeds, totals->failures, totals->acquired, totals->extended, totals->faults,
-            totals->replacements, totals->redirections, totals->shared_waits);
+            totals->replacements, totals->redirections, totals->shared_waits,
+            totals->outwaited_sets);
 }
 
 void swarm_assert_guarantees(const struct swarm_control *control, uint32_t checks)
