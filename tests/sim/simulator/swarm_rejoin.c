@@ -60,6 +60,10 @@ struct sim_lock *swarm_check_rejoin(struct swarm *swarm)
     sim_run(sim, 2 * sim->config.max_ttl_ms * SIM_MS);
     start_ns = sim->now_ns;
     lock = acquire_during_faults(swarm);
+    /* Only a key that has been renewed since the faults shows that its node is back. This is also
+     * the wait that docs/operations.md requires between a clock jump and a rolling restart. */
+    sim_run(sim, sim_client_duration_ns(sim, swarm->max_ttl_ms));
+    limit_ms -= swarm->max_ttl_ms;
     if (!sim_run_until(sim, counts_every_node, lock, sim_client_duration_ns(sim, limit_ms)))
         sim_violate(sim, SIM_CHECK_REJOIN, "the lock is %s, and counts the nodes %#x of %u",
                     sim_held(sim, lock) ? "held" : "not held", lock->lease->counted, sim->config.n);
