@@ -166,7 +166,7 @@ static const char wait_ready_page[] =
     "Usage: redlock wait-ready [OPTION...]\n"
     "Wait until the next node may be restarted: every node grants a test lock, and\n"
     "stores every lock that 'redlock list' shows. This can take as long as the\n"
-    "longest TTL, or two minutes if an owner got no reply when it wrote its key. In\n"
+    "longest TTL, or two minutes if an owner's connection failed during a SET. In\n"
     "strict mode, it includes the quarantine of a new node. Pass the clients' nodes,\n"
     "maximum TTL and timeouts. Locks of other libraries are not checked.\n"
     "Exit status: 0 ready, 69 timed out, 78 a cluster, or a refused login or scan.\n"
