@@ -442,6 +442,10 @@ START_TEST(test_child_of_a_terminated_parent_is_killed)
     pause_majority();
     enter_grace_period();
     WAIT_UNTIL(!driver_is_alive(board->workers[0].pid));
+    /* If the clock ran on before the watchdog had reported its SIGKILL, the supervisor would take
+     * over. Without a subreaper, it could not learn the command's status. */
+    virtual_time_stop_at(reported_deadline_ns() - KILL_MARGIN_NS);
+    driver_expect(&driver, "\"event\":\"killed\"");
     expect_expiry(KILL_MARGIN_NS);
     ck_assert_int_eq(board->workers[0].signal, SIGTERM);
     ck_assert_int_eq(driver_last_number(&driver, "signal"), SIGTERM);
