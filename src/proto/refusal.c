@@ -92,6 +92,12 @@ bool redlock__refusal_is_from_cluster(redlock_refusal refusal)
            refusal == REDLOCK_REFUSAL_CLUSTER_DOWN;
 }
 
+bool redlock__refusal_is_about_key(redlock_refusal refusal, const char *error)
+{
+    return refusal == REDLOCK_REFUSAL_WRONG_TYPE || refusal == REDLOCK_REFUSAL_MOVED ||
+           refusal == REDLOCK_REFUSAL_ASK || strstr(error, "TRYAGAIN ") == error;
+}
+
 const char *redlock__explain_error(char text[REDLOCK_TEXT_LEN], redlock_refusal refusal,
                                    const char *error, const char *permissions)
 {

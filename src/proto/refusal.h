@@ -35,6 +35,10 @@ bool redlock__refusal_is_transient(redlock_refusal refusal);
 /* Return true for an error that only a Redis Cluster node sends. */
 bool redlock__refusal_is_from_cluster(redlock_refusal refusal);
 
+/* Return true if a healthy server sends `error`, because the key has another type or its hash slot
+ * is moving. This needs the text, because TRYAGAIN has no redlock_refusal of its own. */
+bool redlock__refusal_is_about_key(redlock_refusal refusal, const char *error);
+
 /* Write the server's `error` to `text`, followed by "; grant `permissions`" if an ACL rule caused
  * it. Return `text`. */
 const char *redlock__explain_error(char text[REDLOCK_TEXT_LEN], redlock_refusal refusal,

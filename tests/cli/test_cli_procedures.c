@@ -71,7 +71,7 @@ static int run_script(const char *script)
 
 /* ---- operations.md ------------------------------------------------------- */
 
-START_TEST(test_monitoring_check_fails_when_one_node_is_down)
+START_TEST(test_monitoring_checks_find_one_failed_node)
 {
     static const char check[] = "line=$(grep '^redlock show --json | jq' \"$DOCS/operations.md\"); "
                                 "eval \"$line\"";
@@ -80,6 +80,13 @@ START_TEST(test_monitoring_check_fails_when_one_node_is_down)
     start_nodes(3);
     start_job("--wait=forever", "-");
     ck_assert_int_eq(run_script(check), 0);
+    ck_assert_int_eq(RUN(&driver, "doctor"), 0);
+    servers_configure(0, "maxmemory", "1");
+    ck_assert_int_eq(run_script(check), 0);
+    ck_assert_int_eq(RUN(&driver, "doctor"), 1);
+    ck_assert_int_eq(RUN(&driver, "run", "other", "--", "true"), 0);
+    ck_assert_str_eq(driver.err.bytes, "");
+    servers_configure(0, "maxmemory", "0");
     ck_assert_int_eq(RUN(&driver, "doctor"), 0);
     servers_kill(0);
     ck_assert_int_eq(run_script(check), 1);
@@ -227,7 +234,7 @@ static Suite *procedures_suite(void)
     TCase *tests = test_add_case(suite, "procedures", set_up, tear_down);
 
     tcase_set_timeout(tests, 200);
-    tcase_add_test(tests, test_monitoring_check_fails_when_one_node_is_down);
+    tcase_add_test(tests, test_monitoring_checks_find_one_failed_node);
     tcase_add_test(tests, test_replacing_a_node_at_its_address);
     tcase_add_test(tests, test_replacing_a_node_with_a_new_list);
     tcase_add_test(tests, test_rotating_the_password_of_the_documented_user);
