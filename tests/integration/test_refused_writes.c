@@ -1,11 +1,12 @@
 /*
- * The warning and the counter for a real server that refuses writes, and their absence otherwise.
+ * A client reports and tolerates a real server that refuses writes, and reports no healthy one.
  */
 #include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "cluster_fixture.h"
+#include "proxy.h"
 #include "slots.h"
 #include "support.h"
 
@@ -105,6 +106,27 @@ START_TEST(test_refusing_node_causes_one_warning)
 }
 END_TEST
 
+START_TEST(test_new_client_awaits_the_node_that_can_replace_a_refusing_one)
+{
+    struct proxy *far;
+    redlock_lock *lock;
+
+    servers_start(NODES);
+    fill_memory();
+    far = proxy_new(servers_port(2));
+    proxy_set(far, PROXY_REPLIES, PROXY_HOLD);
+    client = new_client((const char *[]){servers_uri(0), servers_uri(1), proxy_uri(far)}, NODES,
+                        &options);
+    lock = start_acquire(client, "job", &request);
+    AWAIT(warnings > 0);
+    proxy_set(far, PROXY_REPLIES, PROXY_PASS);
+    assert_rc(await_result(lock), REDLOCK_OK);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
+    AWAIT(is_idle_with_nodes(client, NODES));
+    proxy_free(far);
+}
+END_TEST
+
 /* Hold "a" while the other client tries it and then waits for it. Call `disturb` meanwhile. */
 static void hand_over(void (*disturb)(void))
 {
@@ -177,6 +199,7 @@ int main(void)
 
     tcase_add_loop_test(t, test_refusing_node_causes_one_warning, 0,
                         SERVERS_VERSIONS * FAULTS * VARIANTS);
+    tcase_add_test(t, test_new_client_awaits_the_node_that_can_replace_a_refusing_one);
     tcase_add_loop_test(t, test_healthy_node_causes_no_warning, 0, SERVERS_VERSIONS);
     tcase_add_loop_test(t, test_reshard_causes_no_warning, 0, SERVERS_VERSIONS);
     return test_run_suite(suite);
