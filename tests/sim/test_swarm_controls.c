@@ -39,6 +39,7 @@ static enum defect {
     IGNORES_THE_PREVIOUS_COUNTER,
     TAKES_AN_OUTAGE_FOR_A_DENIAL,
     DOES_NOT_AWAIT_HANDSHAKES,
+    DOES_NOT_REPLACE_A_REFUSING_NODE,
     KEEPS_ITS_BACKOFF,
     TAKES_A_REFUSAL_FOR_AN_ERROR,
     IGNORES_OTHER_THREADS,
@@ -71,7 +72,9 @@ typedef int64_t handshake_fn(const struct redlock__monitor *monitor, uint32_t vo
 typedef void afresh_fn(struct redlock__pool *pool, int64_t now_ns);
 typedef void reason_fn(struct redlock__lease *lease, int reason);
 typedef void expire_fn(struct redlock__claim *claim, int64_t now_ns);
+typedef bool connecting_fn(const struct redlock__monitor *monitor, int64_t now_ns);
 
+connecting_fn __real_redlock__monitor_is_connecting, __wrap_redlock__monitor_is_connecting;
 expire_fn __real_redlock__claim_expire_dropped_sets, __wrap_redlock__claim_expire_dropped_sets;
 reason_fn __real_redlock__lease_set_reason, __wrap_redlock__lease_set_reason;
 deadline_fn __real_redlock__lease_handle_deadline, __wrap_redlock__lease_handle_deadline;
@@ -231,6 +234,12 @@ void __wrap_redlock__claim_expire_dropped_sets(struct redlock__claim *claim, int
         __real_redlock__claim_expire_dropped_sets(claim, now_ns);
 }
 
+bool __wrap_redlock__monitor_is_connecting(const struct redlock__monitor *monitor, int64_t now_ns)
+{
+    return defect != DOES_NOT_REPLACE_A_REFUSING_NODE &&
+           __real_redlock__monitor_is_connecting(monitor, now_ns);
+}
+
 START_TEST(test_finds_a_delete_before_the_reported_deadline)
 {
     defect = FORGETS_REPORTED_DEADLINE;
@@ -330,6 +339,8 @@ static const struct {
     {TAKES_A_REFUSAL_FOR_AN_ERROR, SIM_CHECK_NEW_CLIENT},
     {KEEPS_ITS_BACKOFF, SIM_CHECK_IDLE_CLIENT},
     {TAKES_A_REFUSAL_FOR_AN_ERROR, SIM_CHECK_IDLE_CLIENT},
+    {DOES_NOT_REPLACE_A_REFUSING_NODE, SIM_CHECK_NEW_CLIENT},
+    {DOES_NOT_REPLACE_A_REFUSING_NODE, SIM_CHECK_IDLE_CLIENT},
     {IGNORES_OTHER_THREADS, SIM_CHECK_OUTAGE},
     {ASSUMES_AN_OWNER, SIM_CHECK_BUSY},
 };
