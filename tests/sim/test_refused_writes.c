@@ -65,6 +65,26 @@ START_TEST(test_each_node_that_refuses_a_renewal_gets_its_own_warning)
 }
 END_TEST
 
+/* A denied script counts if the extend is still current, and another error even after a release. */
+START_TEST(test_refused_extend_is_counted)
+{
+    struct sim *sim = scenario_new(3, 1, 1);
+    struct sim_lock *lock = scenario_hold_all(sim, TTL_MS);
+    bool is_denied = _i == 0;
+
+    sim_latency(sim, 0, 2, 5 * SIM_MS, 5 * SIM_MS);
+    sim_set_error(sim, 2, SIM_EXTEND,
+                  is_denied ? "NOPERM no permissions to run the 'eval' command" : OOM);
+    ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
+    if (is_denied)
+        sim_run(sim, SIM_S);
+    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
+    sim_run(sim, SIM_S);
+    ck_assert_uint_eq(sim_stats(sim, 0).refusals, 1);
+    scenario_end(sim);
+}
+END_TEST
+
 /* The proxy repeats the whole value, or only its beginning. */
 START_TEST(test_warning_omits_a_value_that_a_proxy_repeats)
 {
@@ -232,6 +252,7 @@ int main(void)
     tcase_add_loop_test(t, test_refusals_are_counted_and_logged_once_a_minute, 0,
                         (int)(sizeof errors / sizeof errors[0]));
     tcase_add_test(t, test_each_node_that_refuses_a_renewal_gets_its_own_warning);
+    tcase_add_loop_test(t, test_refused_extend_is_counted, 0, 2);
     tcase_add_loop_test(t, test_warning_omits_a_value_that_a_proxy_repeats, 0, 4);
 
     t = test_add_case(suite, "first attempt", NULL, NULL);
