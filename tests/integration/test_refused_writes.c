@@ -16,13 +16,14 @@ enum {
     VARIANTS = 4 /* with and without fencing, and with and without Sentinel */
 };
 
+static const char *topic; /* of the warnings to record */
 static atomic_int warnings;
 static char first_warning[1024];
 
 static void record_warning(void *context, int level, const char *line)
 {
     (void)context;
-    if (level != REDLOCK_LOG_WARNING || strstr(line, "refused a lock request") == NULL)
+    if (level != REDLOCK_LOG_WARNING || strstr(line, topic) == NULL)
         return;
     if (warnings == 0)
         (void)snprintf(first_warning, sizeof first_warning, "%s", line);
@@ -33,6 +34,7 @@ static void set_up_log(void)
 {
     set_up();
     options.log = record_warning;
+    topic = "refused a lock request";
     warnings = 0;
 }
 
@@ -103,6 +105,29 @@ START_TEST(test_refusing_node_causes_one_warning)
     ck_assert_msg(strstr(first_warning, servers_address(0)) == first_warning &&
                       strstr(first_warning, fault->error) != NULL,
                   "%s", first_warning);
+}
+END_TEST
+
+/* The error arrives on a connection for WAIT, or on one for BLPOP. */
+START_TEST(test_warning_names_the_primary_of_an_auxiliary_connection)
+{
+    redlock_lock *lock;
+
+    servers_start_sentinel(0, 1);
+    if (_i == 0) {
+        options.replicas = 1;
+        fill_memory();
+    } else {
+        topic = "wake-ups failed";
+        EXPECT_OK(0, "SET", "job", "another owner");
+        EXPECT_OK(0, "ACL", "SETUSER", "default", "-blpop");
+    }
+    client = connect_to(servers_sentinel_uri());
+    request.options.wait_ms = UNREACHED_MS;
+    lock = start_acquire(client, "job", &request);
+    AWAIT(warnings > 0);
+    ck_assert_msg(strstr(first_warning, servers_address(0)) == first_warning, "%s", first_warning);
+    (void)redlock_release(lock, NULL);
 }
 END_TEST
 
@@ -199,6 +224,7 @@ int main(void)
 
     tcase_add_loop_test(t, test_refusing_node_causes_one_warning, 0,
                         SERVERS_VERSIONS * FAULTS * VARIANTS);
+    tcase_add_loop_test(t, test_warning_names_the_primary_of_an_auxiliary_connection, 0, 2);
     tcase_add_test(t, test_new_client_awaits_the_node_that_can_replace_a_refusing_one);
     tcase_add_loop_test(t, test_healthy_node_causes_no_warning, 0, SERVERS_VERSIONS);
     tcase_add_loop_test(t, test_reshard_causes_no_warning, 0, SERVERS_VERSIONS);
