@@ -165,49 +165,98 @@ static int acquire_entries(struct key_set *set, redlock_error *error)
     return 0;
 }
 
-/* If every entry is still held, pass all handles to the caller and return NULL. Otherwise return
- * the first entry that has ended. */
-static const struct set_entry *publish_entries(struct key_set *set)
+/* Explain in `error` that the entry is no longer held, and return the result for the set. */
+static int fail_lost_entry(const struct key_set *set, const struct set_entry *entry,
+                           redlock_error *error)
+{
+    int rc = fail_entry(
+        entry, set->request.options.wait_ms != 0 ? REDLOCK_TIMED_OUT : REDLOCK_EXPIRED,
+        "it expired or was lost before all keys were acquired. Use a longer TTL or wait.", error);
+
+    if (error != NULL)
+        error->cause = REDLOCK_EXPIRED;
+    return rc;
+}
+
+/* Extend the entry to learn whether it still has its key. Return 0, or the result for a set whose
+ * wait ends with this failure, explained in `error`. */
+static int check_entry_locked(const struct key_set *set, const struct set_entry *entry,
+                              redlock_error *error)
+{
+    const redlock_lock_options *options = &set->request.options;
+    redlock_lock *lock = entry->lock;
+    int rc = redlock__extend_locked(lock, 0, true);
+
+    if (rc == 0)
+        return 0;
+    redlock__copy_node_results_locked(lock, redlock__result_has_votes(rc) ? lock->lease : NULL,
+                                      options->node_results, options->node_count);
+    if (rc == REDLOCK_LOST || rc == REDLOCK_EXPIRED)
+        return fail_lost_entry(set, entry, error);
+    if (rc == REDLOCK_NO_QUORUM)
+        rc = REDLOCK_TIMED_OUT;
+    return blame_entry(entry, redlock__report_operation_locked(lock, rc, error), error);
+}
+
+/* Check each entry whose key may be gone, and return 0 or the first failure. One at a time is fast
+ * enough, because the renewals of the others check them meanwhile. An earlier key can fall into
+ * doubt during a check, so repeat this while the wait lasts. */
+static int check_entries_locked(const struct key_set *set, redlock_error *error)
+{
+    const struct redlock__driver *driver = &set->client->driver;
+    bool has_blocked;
+    int rc = 0;
+
+    do {
+        has_blocked = false;
+        for (size_t i = 0; rc == 0 && i < set->count; i++)
+            if (redlock__lease_needs_check(set->entries[i].lock->lease, driver->now_ns)) {
+                rc = check_entry_locked(set, &set->entries[i], error);
+                has_blocked = true;
+            }
+    } while (rc == 0 && has_blocked && remaining_wait_ms(set) != 0);
+    return rc;
+}
+
+/* If every entry is still held, pass all handles to the caller and return 0. Otherwise return a
+ * failure that is explained in `error`. */
+static int publish_entries(struct key_set *set, redlock_error *error)
 {
     struct redlock__driver *driver = &set->client->driver;
-    int cancel_state = redlock__enter(driver);
-    const struct set_entry *ended = NULL;
+    int cancel_state = redlock__enter(driver), rc = 0;
 
     redlock__update_locked(driver);
-    for (size_t i = 0; ended == NULL && i < set->count; i++)
-        if (redlock__check_held(set->entries[i].lock->lease) != 0)
-            ended = &set->entries[i];
-    for (size_t i = 0; ended == NULL && i < set->count; i++) {
+    if (set->request.options.wait_ms != 0) /* Without a wait, it could not start again. */
+        rc = check_entries_locked(set, error);
+    for (size_t i = 0; rc == 0 && i < set->count; i++)
+        if (!redlock__lease_can_confirm(set->entries[i].lock->lease, redlock__clock_ns()))
+            rc = fail_lost_entry(set, &set->entries[i], error);
+    for (size_t i = 0; rc == 0 && i < set->count; i++) {
         redlock_lock *lock = set->entries[i].lock;
 
         set->locks[set->entries[i].index] = lock;
         redlock__confirm_lock_locked(lock, set->request.config.renew);
     }
     redlock__leave(driver, cancel_state);
-    return ended;
+    return rc;
 }
 
-/* Acquire all entries of a prepared set, starting again if one is lost before the last is granted.
- * Return 0, or a failure after which none is held. */
+/* Acquire all entries of a prepared set, starting again if one is lost or fails its check. Return
+ * 0, or a failure after which none is held. */
 static int acquire_set(struct key_set *set, redlock_error *error)
 {
-    const struct set_entry *ended = NULL;
-    int rc;
+    for (;;) {
+        int rc = acquire_entries(set, error);
+        bool was_granted = rc == 0;
 
-    do {
-        rc = acquire_entries(set, error);
-        if (rc == 0 && (ended = publish_entries(set)) == NULL)
+        if (was_granted)
+            rc = publish_entries(set, error);
+        if (rc == 0)
             return 0;
         roll_back_entries(set, 0);
-        if (rc != 0)
+        if (!was_granted || remaining_wait_ms(set) == 0)
             return rc;
-    } while (remaining_wait_ms(set) != 0);
-    rc = fail_entry(
-        ended, set->request.options.wait_ms != 0 ? REDLOCK_TIMED_OUT : REDLOCK_EXPIRED,
-        "it expired or was lost before all keys were acquired. Use a longer TTL or wait.", error);
-    if (error != NULL)
-        error->cause = REDLOCK_EXPIRED;
-    return rc;
+    }
 }
 
 /* Run redlock_acquire_all(), which then clears `locks` after a failure. */

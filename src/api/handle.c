@@ -263,6 +263,8 @@ static const char *name_operation(const redlock_lock *lock, int rc)
 {
     if (lock->phase >= REDLOCK__HANDLE_CLOSING && rc != REDLOCK_CANCELLED)
         return "release";
+    if (lock->lease->provisional)
+        return "lock";
     return lock->lease->was_held || lock->lease->ticket.imported ? "extend" : "lock";
 }
 

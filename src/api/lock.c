@@ -123,7 +123,9 @@ static bool is_cancelled(const redlock_lock *lock)
     return lock->extras != NULL && redlock__cancel_requested(&lock->extras->target);
 }
 
-int redlock__check_held(const struct redlock__lease *lease)
+/* Return 0 if the lock may still be held, judging by local state only. Otherwise return LOST,
+ * EXPIRED, or ERR_STATE if it is not acquired or is released. */
+static int check_held(const struct redlock__lease *lease)
 {
     if (lease->state == REDLOCK__LEASE_LOST)
         return redlock__lease_lost_reason(lease);
@@ -365,8 +367,26 @@ int redlock_import(redlock_client *client, const char *key, const char *ticket,
     return redlock__clear_after_failure(rc, lock, 1);
 }
 
-/* Extend the lock to `ttl_ms`, or to its current TTL if 0. Block for the result if `wait` is
- * set. */
+int redlock__extend_locked(redlock_lock *lock, int64_t ttl_ms, bool wait)
+{
+    struct redlock__driver *driver = lock->driver;
+    int rc;
+
+    if (is_cancelled(lock))
+        return REDLOCK_CANCELLED;
+    /* Read first, so that grants that arrived after the quorum are counted. */
+    if (driver->leader == NULL)
+        redlock__io_read_now(driver->io);
+    driver->now_ns = redlock__clock_ns();
+    rc = redlock__engine_extend(driver->engine, lock->lease, ttl_ms, driver->now_ns);
+    if (rc == 0 && wait)
+        rc = wait_for_operation_locked(lock);
+    else if (rc == 0)
+        continue_async_locked(lock);
+    return rc;
+}
+
+/* Run redlock_extend() if `wait` is set, and otherwise redlock_start_extend(). */
 static int extend_lock(redlock_lock *lock, int64_t ttl_ms, bool wait, redlock_error *error)
 {
     struct redlock__driver *driver;
@@ -391,20 +411,7 @@ static int extend_lock(redlock_lock *lock, int64_t ttl_ms, bool wait, redlock_er
         redlock__leave(driver, cancel_state);
         return rc;
     }
-    if (is_cancelled(lock)) {
-        rc = REDLOCK_CANCELLED;
-    } else {
-        /* Read first, so that grants that arrived after the quorum are counted. */
-        if (driver->leader == NULL)
-            redlock__io_read_now(driver->io);
-        driver->now_ns = redlock__clock_ns();
-        rc = redlock__engine_extend(driver->engine, lock->lease, ttl_ms, driver->now_ns);
-        if (rc == 0 && wait)
-            rc = wait_for_operation_locked(lock);
-        else if (rc == 0)
-            continue_async_locked(lock);
-    }
-    rc = redlock__report_operation_locked(lock, rc, error);
+    rc = redlock__report_operation_locked(lock, redlock__extend_locked(lock, ttl_ms, wait), error);
     redlock__leave(driver, cancel_state);
     return rc;
 }
@@ -520,7 +527,7 @@ static int check_handover(const redlock_lock *lock)
 {
     if (lock->lease == NULL || lock->lease->op != REDLOCK__OP_NONE)
         return REDLOCK_ERR_STATE;
-    return redlock__check_held(lock->lease);
+    return check_held(lock->lease);
 }
 
 /* Return 0 if `ticket` can hold a ticket, or else ERR_ARGUMENT, explained in `error`. */
@@ -669,7 +676,7 @@ int redlock_loss(const redlock_lock *lock, redlock_error *error)
     lease = lock->lease;
     if (lease->loss != REDLOCK__LOSS_NONE)
         rc = redlock__report_operation_locked(lock, redlock__lease_lost_reason(lease), error);
-    else if (redlock__check_held(lease) == REDLOCK_EXPIRED)
+    else if (check_held(lease) == REDLOCK_EXPIRED)
         rc = redlock__report_operation_locked(lock, REDLOCK_EXPIRED, error);
     else
         rc = redlock__result(error, REDLOCK_OK);
@@ -743,12 +750,12 @@ int redlock_owner(const redlock_lock *lock, char *owner, size_t owner_size)
     return rc;
 }
 
-/* Return ERR_STATE if the handle is not open, and otherwise the result of redlock__check_held(). */
+/* Return ERR_STATE if the handle is not open, and otherwise the result of check_held(). */
 static int check_verifiable_locked(const redlock_lock *lock)
 {
     if (lock->phase != REDLOCK__HANDLE_OPEN)
         return REDLOCK_ERR_STATE;
-    return redlock__check_held(lock->lease);
+    return check_held(lock->lease);
 }
 
 /* Run redlock_verify(), with the mutex released while the nodes reply. */

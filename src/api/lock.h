@@ -36,6 +36,10 @@ int redlock__clear_after_failure(int rc, redlock_lock **locks, size_t count);
 /* Block until the lock's asynchronous operation has ended, and return the engine's result. */
 int redlock__await_result(redlock_lock *lock);
 
+/* Extend a lock that has no running operation to `ttl_ms`, or to its current TTL if 0. If `wait` is
+ * set, block with the mutex released, and return the engine's result. */
+int redlock__extend_locked(redlock_lock *lock, int64_t ttl_ms, bool wait);
+
 /* Run the first half of redlock_release(), which sends the requests. If it returns 0, the caller
  * must call redlock__finish_release(). */
 int redlock__begin_release(redlock_lock *lock);
@@ -48,9 +52,5 @@ void redlock__confirm_lock_locked(redlock_lock *lock, bool renew);
 
 /* Free a provisional handle, and delete its keys in the background. */
 void redlock__discard_lock(redlock_lock *lock);
-
-/* Return 0 if the lock may still be held, judging by local state only. Otherwise return LOST,
- * EXPIRED, or ERR_STATE if it is not acquired or is released. */
-int redlock__check_held(const struct redlock__lease *lease);
 
 #endif

@@ -45,6 +45,7 @@ static enum defect {
     IGNORES_OTHER_THREADS,
     ASSUMES_AN_OWNER,
     EXPECTS_A_SET_FOREVER,
+    CONFIRMS_ANY_HELD_LEASE,
     CORRUPTS_A_LEASE,
     CORRUPTS_A_CLAIM,
     CORRUPTS_A_KEY
@@ -73,7 +74,9 @@ typedef void afresh_fn(struct redlock__pool *pool, int64_t now_ns);
 typedef void reason_fn(struct redlock__lease *lease, int reason);
 typedef void expire_fn(struct redlock__claim *claim, int64_t now_ns);
 typedef bool connecting_fn(const struct redlock__monitor *monitor, int64_t now_ns);
+typedef bool confirm_fn(const struct redlock__lease *lease, int64_t now_ns);
 
+confirm_fn __real_redlock__lease_can_confirm, __wrap_redlock__lease_can_confirm;
 connecting_fn __real_redlock__monitor_is_connecting, __wrap_redlock__monitor_is_connecting;
 expire_fn __real_redlock__claim_expire_dropped_sets, __wrap_redlock__claim_expire_dropped_sets;
 reason_fn __real_redlock__lease_set_reason, __wrap_redlock__lease_set_reason;
@@ -240,6 +243,11 @@ bool __wrap_redlock__monitor_is_connecting(const struct redlock__monitor *monito
            __real_redlock__monitor_is_connecting(monitor, now_ns);
 }
 
+bool __wrap_redlock__lease_can_confirm(const struct redlock__lease *lease, int64_t now_ns)
+{
+    return defect == CONFIRMS_ANY_HELD_LEASE || __real_redlock__lease_can_confirm(lease, now_ns);
+}
+
 START_TEST(test_finds_a_delete_before_the_reported_deadline)
 {
     defect = FORGETS_REPORTED_DEADLINE;
@@ -318,6 +326,7 @@ static const struct {
      SIM_CHECK_VALIDITY,
      {.mode = SWARM_STANDARD, .faults = 1 << SWARM_EMPTY_RESTART}},
     {SKIPS_THE_CHECK, SIM_CHECK_ROLLING, {0}},
+    {CONFIRMS_ANY_HELD_LEASE, SIM_CHECK_CONFIRM, {0}},
     {NO_DEFECT,
      SIM_CHECK_VALIDITY,
      {.mode = SWARM_STRICT, .faults = 1 << SWARM_EMPTY_RESTART, .trust_restarts = true}},

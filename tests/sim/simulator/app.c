@@ -130,11 +130,22 @@ struct sim_lock *sim_acquire(struct sim *sim, uint32_t client, const char *key,
     return lock;
 }
 
-void sim_confirm(struct sim *sim, struct sim_lock *lock, bool renew)
+bool sim_confirm(struct sim *sim, struct sim_lock *lock, bool renew)
 {
+    struct redlock__lease *lease = lock->lease;
+    int64_t now_ns = clock_of(sim, lock->client);
+
+    if (!redlock__lease_can_confirm(lease, now_ns))
+        return false;
     sim_trace(sim, "client %u %s: confirm %.8s", lock->client, lock->key, sim_lock_value(lock));
-    redlock__engine_confirm(sim->clients[lock->client].engine, lock->lease, renew,
-                            clock_of(sim, lock->client));
+    redlock__engine_confirm(sim->clients[lock->client].engine, lease, renew, now_ns);
+    sim->applied |= SIM_CHECK_CONFIRM;
+    if (!sim_held(sim, lock))
+        sim_violate(sim, SIM_CHECK_CONFIRM, "confirming %s has lost it", lock->key);
+    else if (!redlock__lease_can_restore(lease) &&
+             (lease->counted & (lease->suspect | lease->renewal.restoring)) != 0)
+        sim_violate(sim, SIM_CHECK_CONFIRM, "%s awaits a check that it will never make", lock->key);
+    return true;
 }
 
 struct redlock__ticket sim_write_ticket(struct sim *sim, const struct sim_lock *lock)

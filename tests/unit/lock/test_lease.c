@@ -60,6 +60,44 @@ START_TEST(test_minimum_hold_of_a_provisional_lease_starts_at_confirmation)
 }
 END_TEST
 
+/* The nodes have either lost data, or only reconnected. */
+START_TEST(test_provisional_lease_needs_a_check_once_its_quorum_is_in_doubt)
+{
+    bool lost_data = _i == 1;
+
+    config.provisional = true;
+    hold("oooo");
+    for (uint32_t node = 0; node < 2; node++) {
+        ck_assert(!redlock__lease_needs_check(lease, at(10)));
+        ck_assert(redlock__lease_can_confirm(lease, at(10)));
+        if (lost_data)
+            redlock__lease_handle_data_loss(lease, node, REDLOCK__LOSS_DATA, &random_state, at(10));
+        else
+            redlock__lease_restore(lease, redlock__node_bit(node));
+    }
+    ck_assert(redlock__lease_needs_check(lease, at(10)));
+    ck_assert(redlock__lease_can_confirm(lease, at(10)) == !lost_data);
+    extend(TTL_MS, 20);
+    replies(".ooo", 21);
+    ck_assert(!redlock__lease_needs_check(lease, at(21)));
+    ck_assert(redlock__lease_can_confirm(lease, at(21)));
+}
+END_TEST
+
+START_TEST(test_expiring_key_does_not_stand_in_for_a_suspect_one)
+{
+    config.provisional = true;
+    config.min_validity_ms = 200;
+    hold("ooooo");
+    extend(TTL_MS, 500);
+    replies("oooss", 501);
+    redlock__lease_handle_data_loss(lease, 0, REDLOCK__LOSS_RESTART, &random_state, at(600));
+    ck_assert(redlock__lease_can_confirm(lease, at(700)));
+    ck_assert(redlock__lease_is_held(lease, at(800)));
+    ck_assert(!redlock__lease_can_confirm(lease, at(800)));
+}
+END_TEST
+
 START_TEST(test_single_attempt_returns_its_failure_reason)
 {
     static const struct {
@@ -366,6 +404,8 @@ static void add_acquiring(TCase *t)
     tcase_add_test(t, test_grant_after_the_node_timeout_is_not_counted);
     tcase_add_test(t, test_only_nodes_that_replied_have_a_latency);
     tcase_add_test(t, test_minimum_hold_of_a_provisional_lease_starts_at_confirmation);
+    tcase_add_loop_test(t, test_provisional_lease_needs_a_check_once_its_quorum_is_in_doubt, 0, 2);
+    tcase_add_test(t, test_expiring_key_does_not_stand_in_for_a_suspect_one);
     tcase_add_loop_test(t, test_single_attempt_returns_its_failure_reason, 0, 6);
     tcase_add_loop_test(t, test_quorum_after_the_validity_fails_as_expired, 0, 2);
     tcase_add_test(t, test_min_validity_ends_the_hold_early);
