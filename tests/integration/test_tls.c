@@ -296,6 +296,8 @@ START_TEST(test_untrusted_and_expired_certificates_are_rejected)
     options.ca_file = tls_file("ca.crt");
     assert_all_fail_with(tls_uris(), &options,
                          "TLS: certificate verify failed: certificate has expired");
+    use_certificate("server", "no"); /* the remedy in docs/troubleshooting.md */
+    assert_works(tls_uris(), &options);
 }
 END_TEST
 
