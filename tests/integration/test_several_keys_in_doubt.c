@@ -155,9 +155,46 @@ START_TEST(test_key_that_falls_into_doubt_during_a_check_is_checked_too)
     hold_up_check(SHARD_A);
     EXPECT_OK(SHARD_B, "CLIENT", "UNPAUSE");
     AWAIT(stats_of(client).extended > 0);
+    /* These round trips outlast the check of "b". */
+    assert_rc(try_key(client, numbered_key(SHARD_B, 0), &request), REDLOCK_OK);
     EXPECT_OK(SHARD_A, "CLIENT", "UNPAUSE");
     expect_result(REDLOCK_OK);
     assert_rc(redlock_release_all(call.locks, 3, test_error()), REDLOCK_OK);
+}
+END_TEST
+
+/* Otherwise, connections that keep closing could block the call for ever. */
+START_TEST(test_checks_are_not_repeated_after_the_wait)
+{
+    redlock_lock *blocker = acquire_key(other, "c", &request);
+
+    REQUIRE_WRITE_PAUSE(SHARD_A);
+    start_call(3, LONG_TTL_MS, request.options);
+    hold_up_check(SHARD_B);
+    grant_last_key(blocker);
+    hold_up_check(SHARD_A);
+    skip_client_time(LONG_TTL_MS);
+    EXPECT_OK(SHARD_B, "CLIENT", "UNPAUSE");
+    expect_result(REDLOCK_OK);
+    EXPECT_OK(SHARD_A, "CLIENT", "UNPAUSE");
+    assert_rc(redlock_release_all(call.locks, 3, test_error()), REDLOCK_OK);
+}
+END_TEST
+
+START_TEST(test_key_that_is_found_missing_after_the_wait_fails_the_set)
+{
+    redlock_lock *blocker = acquire_key(other, "b", &request);
+
+    REQUIRE_WRITE_PAUSE(SHARD_A);
+    start_call(2, LONG_TTL_MS, request.options);
+    EXPECT_OK(SHARD_A, "FLUSHALL");
+    hold_up_check(SHARD_A);
+    grant_last_key(blocker);
+    skip_client_time(LONG_TTL_MS);
+    EXPECT_OK(SHARD_A, "CLIENT", "UNPAUSE");
+    expect_result(REDLOCK_TIMED_OUT);
+    ck_assert_int_eq(call.error.cause, REDLOCK_EXPIRED);
+    ck_assert_uint_eq(call.error.key_index, A);
 }
 END_TEST
 
@@ -264,6 +301,8 @@ int main(void)
     tcase_add_loop_test(cluster, test_set_without_a_wait_survives_a_reconnect, 0, n);
     tcase_add_loop_test(cluster, test_set_starts_again_after_a_shard_has_restarted_empty, 0, 2);
     tcase_add_test(cluster, test_key_that_falls_into_doubt_during_a_check_is_checked_too);
+    tcase_add_test(cluster, test_checks_are_not_repeated_after_the_wait);
+    tcase_add_test(cluster, test_key_that_is_found_missing_after_the_wait_fails_the_set);
     tcase_add_test(cluster, test_cancel_ends_an_unanswered_check);
     tcase_add_loop_test(cluster, test_wait_that_ends_with_an_unanswered_check_names_the_shard, 0,
                         2);

@@ -81,6 +81,8 @@ START_TEST(test_provisional_lease_needs_a_check_once_its_quorum_is_in_doubt)
     replies(".ooo", 21);
     ck_assert(!redlock__lease_needs_check(lease, at(21)));
     ck_assert(redlock__lease_can_confirm(lease, at(21)));
+    redlock__lease_handle_missing_keys(lease, false);
+    ck_assert(!redlock__lease_can_confirm(lease, at(21)));
 }
 END_TEST
 
