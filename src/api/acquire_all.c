@@ -165,13 +165,14 @@ static int acquire_entries(struct key_set *set, redlock_error *error)
     return 0;
 }
 
-/* Explain in `error` that the entry is no longer held, and return the result for the set. */
+/* Explain in `error` that the entry may no longer be held, and return the result for the set. */
 static int fail_lost_entry(const struct key_set *set, const struct set_entry *entry,
                            redlock_error *error)
 {
     int rc = fail_entry(
         entry, set->request.options.wait_ms != 0 ? REDLOCK_TIMED_OUT : REDLOCK_EXPIRED,
-        "it expired or was lost before all keys were acquired. Use a longer TTL or wait.", error);
+        "it expired or may have been lost before all keys were acquired. Use a longer TTL or wait.",
+        error);
 
     if (error != NULL)
         error->cause = REDLOCK_EXPIRED;
@@ -198,23 +199,29 @@ static int check_entry_locked(const struct key_set *set, const struct set_entry 
     return blame_entry(entry, redlock__report_operation_locked(lock, rc, error), error);
 }
 
-/* Check each entry whose key may be gone, and return 0 or the first failure. One at a time is fast
- * enough, because the renewals of the others check them meanwhile. An earlier key can fall into
- * doubt during a check, so repeat this while the wait lasts. */
+/* Check the entries until none is in doubt, and return 0 or the first failure. One at a time is
+ * fast enough, because the renewals of the others check them meanwhile. An earlier key can fall
+ * into doubt during a check. If the wait has ended by then, that fails the set. */
 static int check_entries_locked(const struct key_set *set, redlock_error *error)
 {
     const struct redlock__driver *driver = &set->client->driver;
-    bool has_blocked;
+    bool has_blocked, is_late = false;
     int rc = 0;
 
     do {
         has_blocked = false;
-        for (size_t i = 0; rc == 0 && i < set->count; i++)
-            if (redlock__lease_needs_check(set->entries[i].lock->lease, driver->now_ns)) {
-                rc = check_entry_locked(set, &set->entries[i], error);
-                has_blocked = true;
-            }
-    } while (rc == 0 && has_blocked && remaining_wait_ms(set) != 0);
+        for (size_t i = 0; rc == 0 && i < set->count; i++) {
+            const struct set_entry *entry = &set->entries[i];
+
+            if (!redlock__lease_needs_check(entry->lock->lease, driver->now_ns))
+                continue;
+            if (is_late)
+                return fail_lost_entry(set, entry, error);
+            rc = check_entry_locked(set, entry, error);
+            has_blocked = true;
+        }
+        is_late = remaining_wait_ms(set) == 0;
+    } while (rc == 0 && has_blocked);
     return rc;
 }
 

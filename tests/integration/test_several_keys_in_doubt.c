@@ -163,8 +163,8 @@ START_TEST(test_key_that_falls_into_doubt_during_a_check_is_checked_too)
 }
 END_TEST
 
-/* Otherwise, connections that keep closing could block the call for ever. */
-START_TEST(test_checks_are_not_repeated_after_the_wait)
+/* If the checks went on, connections that keep closing could block the call for ever. */
+START_TEST(test_key_that_is_still_in_doubt_after_the_wait_fails_the_set)
 {
     redlock_lock *blocker = acquire_key(other, "c", &request);
 
@@ -175,9 +175,9 @@ START_TEST(test_checks_are_not_repeated_after_the_wait)
     hold_up_check(SHARD_A);
     skip_client_time(LONG_TTL_MS);
     EXPECT_OK(SHARD_B, "CLIENT", "UNPAUSE");
-    expect_result(REDLOCK_OK);
+    expect_result(REDLOCK_TIMED_OUT);
+    ck_assert_uint_eq(call.error.key_index, A);
     EXPECT_OK(SHARD_A, "CLIENT", "UNPAUSE");
-    assert_rc(redlock_release_all(call.locks, 3, test_error()), REDLOCK_OK);
 }
 END_TEST
 
@@ -301,7 +301,7 @@ int main(void)
     tcase_add_loop_test(cluster, test_set_without_a_wait_survives_a_reconnect, 0, n);
     tcase_add_loop_test(cluster, test_set_starts_again_after_a_shard_has_restarted_empty, 0, 2);
     tcase_add_test(cluster, test_key_that_falls_into_doubt_during_a_check_is_checked_too);
-    tcase_add_test(cluster, test_checks_are_not_repeated_after_the_wait);
+    tcase_add_test(cluster, test_key_that_is_still_in_doubt_after_the_wait_fails_the_set);
     tcase_add_test(cluster, test_key_that_is_found_missing_after_the_wait_fails_the_set);
     tcase_add_test(cluster, test_cancel_ends_an_unanswered_check);
     tcase_add_loop_test(cluster, test_wait_that_ends_with_an_unanswered_check_names_the_shard, 0,
