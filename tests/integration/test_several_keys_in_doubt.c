@@ -135,11 +135,27 @@ START_TEST(test_set_starts_again_after_a_shard_has_restarted_empty)
 
     start_call(2, UNREACHED_MS, renewals[_i]);
     crash_and_restart(SHARD_A);
-    AWAIT(stats_of(client).extend_failed + stats_of(client).lost > 0);
+    AWAIT(strstr(servers_command(SHARD_A, "CLIENT", "LIST", NULL), "cmd=eval") != NULL);
     grant_last_key(blocker);
     expect_result(REDLOCK_OK);
     ck_assert(stores_key(SHARD_A, "a"));
     assert_rc(redlock_release_all(call.locks, 2, test_error()), REDLOCK_OK);
+}
+END_TEST
+
+/* The client reaches the first shard by its main connection, and the second by an auxiliary one. */
+START_TEST(test_set_waits_for_a_shard_that_is_down)
+{
+    int shard = _i == 0 ? SEED : SHARD_A;
+    redlock_lock *blocker = acquire_key(other, "c", &request);
+
+    start_call(3, UNREACHED_MS, request.options);
+    servers_kill(shard);
+    AWAIT(stats_of(client).extend_failed > 0);
+    grant_last_key(blocker);
+    servers_restart(shard);
+    expect_result(REDLOCK_OK);
+    assert_rc(redlock_release_all(call.locks, 3, test_error()), REDLOCK_OK);
 }
 END_TEST
 
@@ -300,6 +316,7 @@ int main(void)
     tcase_add_test(cluster, test_set_with_a_wait_survives_a_reconnect);
     tcase_add_loop_test(cluster, test_set_without_a_wait_survives_a_reconnect, 0, n);
     tcase_add_loop_test(cluster, test_set_starts_again_after_a_shard_has_restarted_empty, 0, 2);
+    tcase_add_loop_test(cluster, test_set_waits_for_a_shard_that_is_down, 0, 2);
     tcase_add_test(cluster, test_key_that_falls_into_doubt_during_a_check_is_checked_too);
     tcase_add_test(cluster, test_key_that_is_still_in_doubt_after_the_wait_fails_the_set);
     tcase_add_test(cluster, test_key_that_is_found_missing_after_the_wait_fails_the_set);

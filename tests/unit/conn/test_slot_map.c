@@ -59,7 +59,7 @@ END_TEST
 
 START_TEST(test_only_slots_that_change_their_owner_become_suspect)
 {
-    ck_assert(!map.has_suspect_slots);
+    ck_assert(!map.has_new_suspects);
     redlock__slot_map_apply(&map, C("myself", "200-16383") A("master", "0-149"));
     ck_assert_str_eq(map.members[map.source].id, "c");
     ck_assert_str_eq(map.id, "a");
@@ -68,7 +68,7 @@ START_TEST(test_only_slots_that_change_their_owner_become_suspect)
     for (uint32_t slot = 0; slot < REDLOCK__HASH_SLOTS; slot++)
         ck_assert(redlock__slot_map_is_suspect(&map, slot) == (slot >= 100 && slot < 200));
     redlock__slot_map_clear_suspects(&map);
-    ck_assert(!map.has_suspect_slots && !redlock__slot_map_is_suspect(&map, 100));
+    ck_assert(!map.has_new_suspects && !redlock__slot_map_is_suspect(&map, 100));
 }
 END_TEST
 
