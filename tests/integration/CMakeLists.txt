@@ -21,3 +21,5 @@ target_link_options(test_integration_descriptors PRIVATE
     "LINKER:--wrap=getaddrinfo,--wrap=redlock__tls_new")
 target_link_options(test_integration_errors PRIVATE "LINKER:--wrap=calloc")
 target_link_options(test_integration_system_calls PRIVATE "LINKER:--wrap=send,--wrap=syscall")
+target_link_options(test_integration_several_keys_in_doubt PRIVATE
+    "LINKER:--wrap=redlock__extend_locked")

@@ -32,7 +32,17 @@ static struct call {
     redlock_lock *locks[SHARDS];
     redlock_error error;
     atomic_int result;
+    atomic_int checks; /* those that the call itself has begun */
 } call;
+
+typedef int extend_fn(redlock_lock *lock, int64_t ttl_ms, bool wait);
+extend_fn __real_redlock__extend_locked, __wrap_redlock__extend_locked;
+
+int __wrap_redlock__extend_locked(redlock_lock *lock, int64_t ttl_ms, bool wait)
+{
+    call.checks++;
+    return __real_redlock__extend_locked(lock, ttl_ms, wait);
+}
 
 static void *run_call(void *unused)
 {
@@ -63,11 +73,11 @@ static void expect_result(int wanted)
         ck_assert_uint_eq(stats_of(client).locks, 0);
 }
 
-/* Release the lock for which the call waits, and return once the call has been granted it. */
+/* Release the lock for which the call waits, and return once the call checks a key or has ended. */
 static void grant_last_key(redlock_lock *blocker)
 {
     assert_rc(redlock_release(blocker, test_error()), REDLOCK_OK);
-    AWAIT(stats_of(client).acquired >= call.count);
+    AWAIT(call.checks > 0 || call.result != REDLOCK_PENDING);
 }
 
 /* ---- Clusters ----------------------------------------------------------- */
@@ -159,6 +169,19 @@ START_TEST(test_set_waits_for_a_shard_that_is_down)
 }
 END_TEST
 
+START_TEST(test_confirmed_lock_is_not_checked_while_its_shard_is_down)
+{
+    assert_rc(redlock_acquire_all(client, set, 2, TTL_MS, &renewals[0], call.locks, test_error()),
+              REDLOCK_OK);
+    servers_kill(SHARD_A);
+    for (int i = 0; i < 3; i++) {
+        skip_client_time(SAMPLE_MS);
+        assert_rc(redlock_verify(call.locks[A], test_error()), REDLOCK_NO_QUORUM);
+    }
+    ck_assert_uint_eq(stats_of(client).extend_failed, 0);
+}
+END_TEST
+
 START_TEST(test_key_that_falls_into_doubt_during_a_check_is_checked_too)
 {
     redlock_lock *blocker = acquire_key(other, "c", &request);
@@ -170,9 +193,7 @@ START_TEST(test_key_that_falls_into_doubt_during_a_check_is_checked_too)
     EXPECT_OK(SHARD_A, "FLUSHALL");
     hold_up_check(SHARD_A);
     EXPECT_OK(SHARD_B, "CLIENT", "UNPAUSE");
-    AWAIT(stats_of(client).extended > 0);
-    /* These round trips outlast the check of "b". */
-    assert_rc(try_key(client, numbered_key(SHARD_B, 0), &request), REDLOCK_OK);
+    AWAIT(call.checks == 2);
     EXPECT_OK(SHARD_A, "CLIENT", "UNPAUSE");
     expect_result(REDLOCK_OK);
     assert_rc(redlock_release_all(call.locks, 3, test_error()), REDLOCK_OK);
@@ -254,7 +275,7 @@ START_TEST(test_wait_that_ends_with_an_unanswered_check_names_the_shard)
     else
         servers_command(SHARD_B, "DEL", "b", NULL); /* This wakes nobody. */
     skip_client_time(LONG_TTL_MS);
-    AWAIT(stats_of(client).acquired == 2);
+    AWAIT(call.checks > 0);
     AWAIT((skip_client_time(UNREACHED_MS / 20), stats_of(client).locks == 0));
     expect_result(REDLOCK_TIMED_OUT);
     ck_assert_int_eq(call.error.cause, REDLOCK_NO_QUORUM);
@@ -317,6 +338,7 @@ int main(void)
     tcase_add_loop_test(cluster, test_set_without_a_wait_survives_a_reconnect, 0, n);
     tcase_add_loop_test(cluster, test_set_starts_again_after_a_shard_has_restarted_empty, 0, 2);
     tcase_add_loop_test(cluster, test_set_waits_for_a_shard_that_is_down, 0, 2);
+    tcase_add_test(cluster, test_confirmed_lock_is_not_checked_while_its_shard_is_down);
     tcase_add_test(cluster, test_key_that_falls_into_doubt_during_a_check_is_checked_too);
     tcase_add_test(cluster, test_key_that_is_still_in_doubt_after_the_wait_fails_the_set);
     tcase_add_test(cluster, test_key_that_is_found_missing_after_the_wait_fails_the_set);

@@ -57,6 +57,16 @@ START_TEST(test_reply_is_judged_against_the_previous_map)
 }
 END_TEST
 
+START_TEST(test_member_that_stays_down_is_a_new_suspect_only_once)
+{
+    redlock__slot_map_suspect_member(&map, map.owners[0]);
+    ck_assert(map.has_new_suspects && !redlock__slot_map_is_suspect(&map, 0));
+    redlock__slot_map_clear_suspects(&map);
+    redlock__slot_map_suspect_member(&map, map.owners[0]);
+    ck_assert(!map.has_new_suspects && map.members[map.owners[0]].suspect);
+}
+END_TEST
+
 START_TEST(test_only_slots_that_change_their_owner_become_suspect)
 {
     ck_assert(!map.has_new_suspects);
@@ -169,6 +179,7 @@ int main(void)
     tcase_add_loop_test(t, test_reply_is_judged_against_the_previous_map, 0,
                         (int)(sizeof replies / sizeof replies[0]));
     tcase_add_test(t, test_only_slots_that_change_their_owner_become_suspect);
+    tcase_add_test(t, test_member_that_stays_down_is_a_new_suspect_only_once);
     tcase_add_test(t, test_redirection_finds_a_member_by_name_or_address);
     tcase_add_test(t, test_entries_of_former_members_are_reused);
     tcase_add_test(t, test_damaged_replies_leave_a_consistent_map);
