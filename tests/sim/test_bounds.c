@@ -100,6 +100,23 @@ START_TEST(test_release_is_bounded_after_the_ttl_was_shortened)
 }
 END_TEST
 
+/* The loop releases the lock before and after its first extend. */
+START_TEST(test_release_of_an_imported_lock_awaits_connections_for_the_connect_timeout)
+{
+    struct sim *sim = new_sim();
+    struct redlock__ticket ticket = sim_detach(sim, scenario_hold_all(sim, TTL_MS));
+    struct sim_lock *lock = sim_import(sim, 0, "k", &ticket, TTL_MS);
+
+    if (_i == 1)
+        ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
+    (void)fail_majority(sim, RECONNECTING);
+    ck_assert_int_eq(sim_release(sim, lock), REDLOCK_OK);
+    ck_assert_int_eq(lock->lease->start_deadline_ns - client_clock(sim), CONNECT_MS * SIM_MS);
+    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_NO_QUORUM);
+    finish(sim);
+}
+END_TEST
+
 START_TEST(test_extend_is_bounded_around_a_renewal)
 {
     for (int64_t offset_ms = -NODE_MS; offset_ms <= 2 * NODE_MS; offset_ms += 25) {
@@ -241,6 +258,8 @@ int main(void)
     tcase_add_loop_test(t, test_acquire_is_bounded_with_and_without_a_wait, 0, FAULTS);
     tcase_add_loop_test(t, test_release_is_bounded, 0, FAULTS);
     tcase_add_loop_test(t, test_release_is_bounded_after_the_ttl_was_shortened, 0, FAULTS);
+    tcase_add_loop_test(
+        t, test_release_of_an_imported_lock_awaits_connections_for_the_connect_timeout, 0, 2);
     tcase_add_loop_test(t, test_extend_is_bounded_around_a_renewal, 0, FAULTS);
     tcase_add_test(t, test_detach_waits_only_for_the_renewal_in_flight);
     tcase_add_test(t, test_detach_does_not_start_an_overdue_renewal);
